@@ -72,7 +72,7 @@ class UserChange(Model):
 
 
 class NewToken(Model):
-    """A token, and the seconds for which it is valid."""
+    """A request to create an API token, with its lifetime in seconds."""
 
     name: AccountName
     role: Role = Role.VIEWER
@@ -81,7 +81,10 @@ class NewToken(Model):
 
 
 class StoredAccount(Kept):
-    """access/users/<name> and access/tokens/<name>. Sessions end when `nonce` changes."""
+    """An account as stored under access/users/<name> or access/tokens/<name>.
+
+    Changing `nonce` invalidates the account's sessions.
+    """
 
     account: Account
     secret_hash: str = ""
@@ -95,13 +98,19 @@ class StoredAccount(Kept):
 
 
 class StoredPassword(Kept):
-    """A user's hash, where no agent can read it. `nonce` is that of the account."""
+    """A user's password hash, stored where agents cannot read it.
+
+    `nonce` is the account's nonce.
+    """
 
     secret_hash: str
 
 
 def invalid(error: ValidationError) -> Failure:
-    """Name the first wrong field, but not its value, which may be a password."""
+    """Convert a validation error to a `Failure` that names the first invalid field.
+
+    The field's value is omitted, because it may be a password.
+    """
     first = error.errors()[0]
     field, text = ".".join(map(str, first["loc"])), first["msg"].removeprefix("Value error, ")
     return Failure(clean(f"{field}: {text}" if field else text), ExitCode.USAGE)
@@ -114,7 +123,10 @@ async def find_user(vault: Vault, name: str, *, or_old: bool = False) -> StoredA
 
 
 async def bind_subject(vault: Vault, user: StoredAccount, subject: str) -> None:
-    """Bind an account to the first identity that logs in; a provider may reassign user names."""
+    """Bind an account to the provider's subject id at the first login, and reject other ids later.
+
+    The user name is not enough, because a provider may give it to another person.
+    """
     name = user.account.name
 
     def bound(old: StoredAccount | None) -> StoredAccount:
@@ -151,7 +163,10 @@ async def hash_of(vault: Vault, name: str, user: StoredAccount | None) -> str:
 
 
 async def hide_passwords(vault: Vault) -> None:
-    """Move all hashes out of the accounts, which agents can read. Sessions continue."""
+    """Move all password hashes out of the account records, which agents can read.
+
+    Existing sessions stay valid.
+    """
     for key, user in (await vault.all(vault.key("users"), StoredAccount)).items():
         if user.secret_hash:
 
@@ -171,7 +186,10 @@ def _password(vault: Vault, name: str, nonce: str, hashed: str) -> Put:
 
 
 async def matches(hashed: str, password: str) -> bool:
-    """Check a password. It takes equally long without a hash, so timing reveals no user names."""
+    """Return whether the password matches the hash.
+
+    The check takes equally long without a hash, so its timing does not reveal which users exist.
+    """
 
     def check() -> bool:
         if not hashed:
@@ -186,12 +204,12 @@ async def matches(hashed: str, password: str) -> bool:
 
 
 def sessions_of(vault: Vault, name: str) -> str:
-    """Return the prefix of a user's sessions."""
+    """Return the store key prefix under which a user's sessions are kept."""
     return vault.key("sessions", digest(name)[:16])
 
 
 class Accounts:
-    """Manages users and tokens on behalf of the auditor's caller."""
+    """Manages users and tokens, and records each change in the audit log."""
 
     def __init__(self, auditor: Auditor) -> None:
         self._auditor, self._vault = auditor, auditor.vault
@@ -214,7 +232,7 @@ class Accounts:
         return account
 
     async def create_token(self, new: NewToken) -> str:
-        """Return the token. Only its digest is stored."""
+        """Create an API token and return its secret. Only a digest of the secret is stored."""
         vault, token = self._vault, f"{_PREFIX}{new.name}_{secrets.token_hex(24)}"
         expires = iso(vault.connection.clock.wall() + new.seconds)
         account = await self._account(new, Method.TOKEN, expires)
@@ -261,7 +279,10 @@ class Accounts:
         return account
 
     async def remove(self, kind: str, name: str) -> Account:
-        """Remove a "user" or a "token". Their sessions and streams end."""
+        """Remove an account of the kind "user" or "token", and return it.
+
+        This also ends its sessions and event streams.
+        """
         account = await self.get(kind, name)
         along: list[Put | Delete] = [await self._auditor.entry("remove", f"{kind}/{name}")]
         along.append(self._no_draft(account))
@@ -328,10 +349,10 @@ class Accounts:
         )
 
     def _no_draft(self, account: Account) -> Delete:
-        """Delete the user's draft.
+        """Return the store operation that deletes the user's draft.
 
-        It holds spec texts and is keyed by user name, so it must not pass to an account with fewer
-        rights.
+        A draft contains spec texts and is keyed by user name, so a later account with that name and
+        fewer permissions must not inherit it.
         """
         name = StoredAccount(account=account).caller.name
         return Delete(self._vault.key("drafts", digest(name)), prefix=True)

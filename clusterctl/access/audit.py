@@ -1,4 +1,4 @@
-"""Records who did what. A change and its entry are one transaction, wherever that is possible."""
+"""Keeps the audit log. Where possible, a change and its entry are stored in one transaction."""
 
 import secrets
 import sys
@@ -39,7 +39,10 @@ class _Stored(Kept):
 
 @dataclass(frozen=True, slots=True)
 class Auditor:
-    """Writes the entries of one caller, who came from `client` to `server`."""
+    """Writes the audit entries of one caller.
+
+    `client` is the caller's address, and `server` is the server that received the request.
+    """
 
     vault: Vault
     caller: Caller
@@ -49,7 +52,7 @@ class Auditor:
     async def entry(
         self, action: str, target: str = "", detail: str = "", kind: Kind = "change"
     ) -> Put:
-        """Return the write of an entry, for the transaction that makes the change."""
+        """Return the store operation for an audit entry, to add to the change's transaction."""
         if secrets.randbelow(TRIM_EVERY) == 0:  # by chance, since commands keep no count
             await self.vault.trim(self.vault.key("audit", kind, ""), MOST[kind])
         entry = AuditEntry(
@@ -82,6 +85,9 @@ def log_unstored(entry: Put) -> None:
 
 
 async def read_audit(vault: Vault, who: str = "") -> list[AuditEntry]:
-    """Return the entries, newest first by the store's order, whatever the clocks said."""
+    """Return the audit entries, newest first.
+
+    They are ordered by store revision, not by timestamp.
+    """
     found = await vault.all(vault.key("audit"), _Stored)
     return [one.entry for one in reversed(found.values()) if who in ("", one.entry.who)]

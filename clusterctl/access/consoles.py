@@ -5,9 +5,10 @@ from specs.listener import ListenerSpec
 
 
 def consoles_of(cluster: ClusterState, name: str, spec: ListenerSpec) -> dict[str, str]:
-    """Return a Listener's URL on each server that has opened it, even if it is down now.
+    """Return a Listener's URL on each server that has opened its port, even if the server is down.
 
-    The URLs come from the specs: an agent's key is enough to write any URL into a status.
+    The URLs are built from the specs. Those in status records are not trusted, because any agent
+    can write them.
     """
     found = {}
     for server, one in sorted(cluster.specs.servers.items()) if cluster.specs else ():

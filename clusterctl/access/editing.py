@@ -1,8 +1,8 @@
 """Decides which changes of the specs an editor may make. Pure.
 
-A spec can run a program as root, mount a device, or send any file as a password to any host. Who
-may write such a field is an admin in all but name. So editors have a list of fields that do none of
-that, and a new type or field is for admins until it is listed here.
+A spec can run a program as root, mount a device, or send any file as a password to any host.
+Anybody who may write such a field is effectively an admin. So editors may change only the harmless
+fields listed here. A new type or field requires an admin until it is added to the list.
 """
 
 from collections.abc import Iterator, Mapping
@@ -60,7 +60,10 @@ def check_changes(caller: Caller, proposal: Proposal) -> None:
 
 
 def check_given(caller: Caller, given: SpecSet, old: SpecSet) -> None:
-    """Refuse objects of other groups even if unchanged: "no change" would reveal their content."""
+    """Refuse submitted objects that are outside the caller's groups, even if they are unchanged.
+
+    Otherwise the answer "no change" would reveal their content.
+    """
     for specs in (old, old.merged(given, frozenset())):
         for ref in given.objects.keys() & specs.objects.keys():
             caller.require(Role.EDITOR, group_of(specs, short(ref)))
@@ -96,7 +99,8 @@ def _check_stop_limits(old: LoadedObject | None, new: LoadedObject) -> None:
 def _may_break_a_stop(ref: ObjectRef, old: SpecSet, new: SpecSet) -> bool:
     """Return whether the change could make a stop fail in a way that no admin has approved.
 
-    That is another order, a missing resource, a start that was cut short, or another server.
+    Such changes are: new dependencies, a removed resource, a shorter start timeout, or an
+    additional server for the group.
     """
     if ref.kind == "Group" and ref.name in new.groups:
         before = old.eligible_servers(ref.name) if ref.name in old.groups else ()
@@ -114,7 +118,10 @@ def _may_break_a_stop(ref: ObjectRef, old: SpecSet, new: SpecSet) -> bool:
 
 
 def _with_server_actions(specs: SpecSet) -> set[str | None]:
-    """Return the groups whose failure, which an editor can provoke, may take down their server."""
+    """Return the groups whose failure may take down their server.
+
+    An editor can cause such a failure.
+    """
     actions: dict[str, str] = {
         f"group/{name}": one.spec.final_action for name, one in specs.groups.items()
     }
@@ -124,7 +131,7 @@ def _with_server_actions(specs: SpecSet) -> set[str | None]:
 
 
 def _written(item: LoadedObject | None) -> Iterator[tuple[str, Any]]:
-    """Yield the type, and the fields that differ from their defaults, two levels deep."""
+    """Yield (path, value) for the object's type and its non-default fields, down to two levels."""
     if item is None:
         return
     data = item.model.model_dump(mode="json", by_alias=True, exclude_defaults=True)

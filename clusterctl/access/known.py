@@ -1,5 +1,8 @@
-"""Remembers from which browsers and addresses a user has logged in, so that guessing by others
-does not lock them out. Being known grants nothing but a separate count of wrong passwords."""
+"""Remembers the browsers and addresses from which each user has logged in.
+
+Wrong passwords from these are counted separately, so that guessing by others does not lock the user
+out. A known browser or address has no other privilege.
+"""
 
 from contextlib import suppress
 
@@ -11,7 +14,10 @@ MAX_MARKS, MAX_USERS = 40, 2000
 
 
 class Known(Kept):
-    """access/known/<digest of the name>: digests of browser cookies and addresses, oldest first."""
+    """Digests of the browser cookies and addresses from which a user has logged in, oldest first.
+
+    The record is stored under access/known/<digest of the user name>.
+    """
 
     marks: tuple[str, ...] = ()
 

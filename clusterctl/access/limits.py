@@ -17,7 +17,7 @@ class TooOften(Failure):
 
 
 class RateLimit:
-    """Allows each name a `burst`, and from then on one more in `every_s`."""
+    """A rate limit that allows each name `burst` uses at once, and then one use every `every_s`."""
 
     def __init__(self, clock: Clock, burst: int, every_s: float) -> None:
         self._clock, self._burst, self._every_s = clock, burst, every_s
@@ -40,7 +40,10 @@ class RateLimit:
 
 
 def take_all(limits: dict[RateLimit, str]) -> dict[RateLimit, str]:
-    """Count one use in all of these or in none, and return them. Raises `TooOften`."""
+    """Count one use in all of these rate limits, and return them.
+
+    If any limit is exceeded, count nothing and raise `TooOften`.
+    """
     with ExitStack() as undo:
         for limit, name in limits.items():
             limit.take(name)

@@ -88,7 +88,7 @@ class Passwords:
 def session_for(
     name: str, method: Method, user: StoredAccount | None, groups: Collection[str], login: LoginSpec
 ) -> Session:
-    """Return the session of somebody who has proven their name, and is a member of `groups`."""
+    """Return a new session for an authenticated user who is a member of `groups`."""
     known = tuple(rule.member_of for rule in login.roles if rule.member_of in groups)
     return Session(
         name=name,
@@ -100,7 +100,10 @@ def session_for(
 
 
 async def _ask_pam(pam: PamSpec, name: str, password: str) -> list[str] | None:
-    """Return the user's groups, or None if PAM says no. Its modules may hang or crash."""
+    """Authenticate through PAM, and return the user's Unix groups, or None if PAM refuses.
+
+    PAM runs in a separate process, because its modules may hang or crash.
+    """
     pipe, module = asyncio.subprocess.PIPE, "clusterctl.access.pam_check"
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-P", "-m", module, stdin=pipe, stdout=pipe

@@ -1,7 +1,7 @@
 """Logs in through an OpenID Connect provider: the code flow, with PKCE.
 
-State, nonce and verifier all derive from one secret in the browser's cookie, so a login that was
-begun and left costs the server nothing.
+The state, nonce and verifier are all derived from one secret in the browser's cookie. So the server
+stores nothing for an unfinished login.
 """
 
 import asyncio
@@ -52,7 +52,7 @@ class Identity:
 
 @dataclass(frozen=True, slots=True)
 class Flow:
-    """One login. The provider sends the browser `back` to this URL."""
+    """One OpenID Connect login. `back` is the URL to which the provider redirects the browser."""
 
     spec: OidcSpec
     secret: str
@@ -99,7 +99,10 @@ class Flow:
             return self.identity(tokens["id_token"], keys, wall)
 
     def identity(self, id_token: str, keys: KeySet, wall: float) -> Identity:
-        """Check an ID token. Its nonce proves that it is new, so the clocks may differ much."""
+        """Validate an ID token, and return the identity in it.
+
+        A large clock skew is tolerated, because the nonce already proves that the token is fresh.
+        """
         spec = self.spec
         rules = jwt.JWTClaimsRegistry(
             now=int(wall),

@@ -1,7 +1,7 @@
 """Removes program output from records, for callers who may not see it. Pure.
 
-Agents, older ones too, quote a failed program's last line inside a reason. It is cut off here.
-Whatever else has the form of a secret is removed as it is from reports.
+Agents quote the last output line of a failed program in their reasons, and this module removes it.
+Anything else that looks like a secret is redacted, as in support reports.
 """
 
 import re

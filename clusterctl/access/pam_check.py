@@ -1,4 +1,7 @@
-"""Asks PAM once. Reads `[service, user, password]`; prints the user's groups, or null for no."""
+"""A helper program that checks one password through PAM.
+
+It reads `[service, user, password]` as JSON. It prints the user's groups, or null if PAM refuses.
+"""
 
 import grp
 import json

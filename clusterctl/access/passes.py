@@ -1,7 +1,8 @@
 """Defines passes: tokens that replace a session's key in a URL, and expire after 30 seconds.
 
-It is the key, masked by a digest of the time and of what the store knows of the whole secret. So
-every server can read it without a write, but the cookie is not enough to read or prolong it.
+A pass is the session key, masked with a digest of the time and of the stored digest of the session
+secret. So every server can decode a pass without writing to the store. The cookie alone is not
+enough to decode or extend it.
 """
 
 from collections.abc import Iterable
@@ -16,7 +17,10 @@ def make_pass(half: str, key: str, wall: float) -> str:
 
 
 def key_in_pass(half: str, given: str, known: Iterable[str], wall: float) -> str:
-    """Return the key, or "". `known` are the digests of the session's whole secrets."""
+    """Decode the session key from the URL token `given`; return "" if it is invalid or expired.
+
+    `half` is the cookie's half of the secret. `known` are the digests of the session's secrets.
+    """
     made, _, masked = given.partition("_")
     for whole in known if abs(wall - int(made)) <= PASS_S else ():
         if digest(half + (key := _masked(masked, whole, int(made)))) == whole:

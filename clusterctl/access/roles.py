@@ -1,4 +1,4 @@
-"""Defines callers, their rights, and the ways in which a request is turned down. Pure."""
+"""Defines callers, their permissions, and the errors for refused requests. Pure."""
 
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,7 @@
 """Creates, authenticates, transfers and ends browser sessions.
 
-A cookie is `ID.SECRET`, and the store has only digests of secrets. A session that begins while the
-store takes no writes exists in this process alone, and can only read.
+A cookie has the form `ID.SECRET`, and the store keeps only digests of secrets. A session that
+begins while the store accepts no writes exists only in this process, and is read-only.
 """
 
 import re
@@ -29,12 +29,16 @@ _ENDED = "the session has ended; log in again"
 
 
 class Session(Kept):
-    """access/sessions/<id>, and access/links/<digest> until a one-time link is used.
+    """A browser session, stored under access/sessions/<id>.
 
-    Rights are looked up at each request: in the account whose nonce is `account`, or else by
-    `member_of`. Only a link brings its `role` along. `cookies` maps the digest of each cookie to
-    that of its ticket. It holds only for the `address` of its login, since browsers send a cookie
-    to every port of its host. Sessions of older versions have none.
+    An unused one-time link has the same record, under access/links/<digest>.
+
+    Permissions are looked up at each request, in the account whose nonce is `account`, or else from
+    `member_of`. Only a session from a link has its own `role`. `cookies` maps the digest of each
+    cookie to the digest of its ticket.
+
+    The session is valid only for the `address` of its login, because browsers send a cookie to
+    every port of its host. Sessions of older versions have no `address`.
     """
 
     name: str
@@ -56,9 +60,9 @@ class Session(Kept):
 
 
 def authority_of(method: Method, login: LoginSpec) -> str:
-    """Return the PAM service or OIDC provider.
+    """Return a digest of the PAM or OIDC settings of this login method; "" for other methods.
 
-    Its sessions are valid only on Listeners that trust the same one.
+    A session is valid only on Listeners that have the same settings.
     """
     spec = {Method.PAM: login.pam, Method.OIDC: login.oidc}.get(method)
     return digest(spec.model_dump_json()) if spec else ""
@@ -86,7 +90,7 @@ class Sessions:
         self._ended = deque[str](maxlen=MAX_SESSIONS)
 
     async def begin(self, session: Session, for_s: float, entry: Put) -> str:
-        """Return the cookie of a new session. `entry` is for the audit."""
+        """Store a new session with the audit log `entry`, and return the session's cookie."""
         vault, prefix = self._vault, sessions_of(self._vault, session.name)
         cookie = f"{prefix.rpartition('/')[2]}{secrets.token_hex(8)}.{secrets.token_hex(32)}"
         session = session.with_cookie(cookie)
@@ -118,14 +122,20 @@ class Sessions:
         return await self.rights(session, login, or_old=or_old)
 
     async def key_of(self, half: str, given: str, *, or_old: bool) -> str:
-        """Return the key that a pass stands for, or "". `caller` still has to check the session."""
+        """Return the session key encoded in the URL token `given`, or "".
+
+        This does not authenticate the session; the method `caller` does that.
+        """
         key = self._vault.key("sessions", half.partition(".")[0])
         session = self._here(key) or await self._vault.get(key, Session, or_old=or_old)
         known = (*(session.cookies if session else ()), *self._unstored)  # with hand-overs
         return key_in_pass(half, given, known, self._clock.wall())
 
     async def rights(self, session: Session, login: LoginSpec, *, or_old: bool = True) -> Caller:
-        """Return what the session's user may do now. Raises `NotLoggedIn` if that is nothing."""
+        """Return the session's user with their current permissions.
+
+        Raises `NotLoggedIn` if the user no longer has any.
+        """
         if session.method is Method.LINK:
             return Caller(session.name, session.role, (), Method.LINK)
         if session.authority != authority_of(session.method, login):
@@ -179,7 +189,10 @@ class Sessions:
         return await self._vault.get(self._vault.key("confirmed", digest(cookie)), Kept) is not None
 
     async def new_link(self, name: str, role: Role, *, here: bool = False) -> str:
-        """Return the secret of a one-time login. One for `here` needs no quorum."""
+        """Create a one-time login link, and return its secret.
+
+        With `here`, the link is kept in this process instead of the store, so no quorum is needed.
+        """
         secret = secrets.token_urlsafe(24)
         key = self._vault.key("links", digest(secret))
         session = Session(name=name, method=Method.LINK, role=role)

@@ -1,7 +1,8 @@
 """Keeps the records under access/, which no agent watches or may write.
 
-A record ends with its lease, so no server's clock decides that. Since a new leader of the store
-starts all leases afresh, and none ends without quorum, the clock is a second limit.
+A record expires with its etcd lease, independently of the servers' clocks. But a new etcd leader
+restarts all leases, and no lease expires without a quorum. So the expiry time is also checked
+against the clock.
 """
 
 import asyncio
@@ -52,7 +53,7 @@ def digest(*parts: str) -> str:
 
 
 class Vault:
-    """The records of one cluster."""
+    """Reads and writes the access records of one cluster, such as accounts and sessions."""
 
     def __init__(self, connection: Connection) -> None:
         self.connection, self._store = connection, connection.store
@@ -64,7 +65,7 @@ class Vault:
         return self.connection.keys.access(area, "/".join(names))
 
     async def is_protected(self) -> bool:
-        """Return whether all servers look for password hashes apart from the accounts."""
+        """Return whether all servers support password hashes stored outside the accounts."""
         key = self.connection.keys.protection
         return await self._store.get(key, timeout_s=self._timeout_s) is not None
 
@@ -149,9 +150,9 @@ class Vault:
         changed: Callable[[_K | None], _K | Put | None],
         along: Sequence[Put | Delete] = (),
     ) -> _K | None:
-        """Apply `changed` to a record and store the result; None deletes it.
+        """Apply `changed` to a stored record, store the result, and return the old record.
 
-        Return the old record.
+        If `changed` returns None, the record is deleted.
         """
         for _ in range(TRIES):
             found = await self._store.get(key, timeout_s=self._timeout_s)
@@ -176,7 +177,10 @@ class Vault:
                     await self._store.commit(Transaction((same,), (Delete(item.key),)))
 
     async def trim(self, prefix: str, most: int) -> None:
-        """Delete the oldest records beyond a number. If that fails, the next call does it."""
+        """Delete the oldest records under the prefix, keeping `most`.
+
+        The next call retries a failure.
+        """
         with suppress(StoreError):
             surplus = [Delete(item.key) for item in (await self._by_age(prefix))[:-most]]
             for first in range(0, len(surplus), 100):

@@ -1,6 +1,6 @@
 """Filters the cluster state for a caller whose role is limited to some groups. Pure.
 
-What is not named here is hidden, so that a new kind of record does not show by itself.
+Only the kinds of record listed here are shown, so a new kind is hidden by default.
 """
 
 from collections.abc import Collection, Iterable, Iterator
@@ -44,7 +44,10 @@ def is_visible(specs: SpecSet | None, target: str, groups: Collection[str]) -> b
 
 
 def visible_state(cluster: ClusterState, groups: Collection[str]) -> ClusterState:
-    """Return the servers, and these groups with their resources and monitors."""
+    """Return the cluster state, limited to the servers and these groups.
+
+    The groups' resources and monitors are included.
+    """
     specs, records = cluster.specs, cluster.records
 
     def sees(target: str) -> bool:
@@ -74,7 +77,10 @@ def visible_state(cluster: ClusterState, groups: Collection[str]) -> ClusterStat
 
 
 def subject_of(records: StoredRecords, target: str) -> str:
-    """Return the target; for `operation/ID`, which is cancelled, that operation's target."""
+    """Return the object that an action affects.
+
+    For `operation/ID`, that is the operation's target.
+    """
     operation = records.operations.get(target.removeprefix("operation/"))
     return operation.target if operation else target
 

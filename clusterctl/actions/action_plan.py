@@ -4,7 +4,10 @@ from specs.document import Model
 
 
 class Effect(Model):
-    """A group that stops, starts, or both. The outage is null unless it was measured before."""
+    """The effect of an action on one group, which stops, starts, or both.
+
+    The expected outage is null unless an outage was measured before.
+    """
 
     group: str
     stops_on: str | None = None

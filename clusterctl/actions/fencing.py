@@ -62,7 +62,10 @@ def refuse_while_fencing(cluster: ClusterState, server: str) -> None:
 async def switch_on(
     types: "TypeCatalogue", clock: Clock, cluster: ClusterState, server: str
 ) -> str:
-    """Use the first fence level that works. Raises `Failure` with the error of each level."""
+    """Power the server on through the first fence level that works, and return a message.
+
+    If all levels fail, raise `Failure` with the error of each.
+    """
     from reconciler.ports.power import FenceError
 
     refuse_while_fencing(cluster, server)

@@ -41,7 +41,7 @@ async def plan_mirror_operation(
 
 
 def _data_at_stake(snapshot: Snapshot, resource: Resource) -> Iterator[str]:
-    """Describe the data of each side, so that the plan is stale once a side has other data."""
+    """Yield a description of each side's data, so that a change makes the plan stale."""
     name = resource.metadata.name
     stored = snapshot.mirrors.get(name)
     if stored is None or is_unsettled(snapshot, name) or is_undecided(snapshot, resource):

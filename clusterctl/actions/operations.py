@@ -35,7 +35,10 @@ ACTING_FOR = ContextVar("ACTING_FOR", default="")
 
 
 def who() -> str:
-    """Return who runs this command, as `alice@host`. This is the person, even behind sudo."""
+    """Return the user who runs this command, as `alice@host`.
+
+    Under sudo, return the invoking user.
+    """
     if caller := ACTING_FOR.get():
         return caller
     try:
@@ -67,10 +70,10 @@ async def request(connection: Connection, kind: OperationKind, target: str, **mo
 
 
 async def finished(connection: Connection, operation_id: str, timeout_s: float) -> Operation:
-    """Wait until the operation has ended, and return it.
+    """Wait until the operation has finished, and return it.
 
-    Raises `Failure` at the timeout (7) and when interrupted (130). Both say that the operation goes
-    on.
+    Raises `Failure` (7) on timeout and `Failure` (130) on an interrupt. In both cases the operation
+    continues, and the message says so.
     """
     look = f"clusterctl get operation/{operation_id}"
     loop = asyncio.get_running_loop()
@@ -130,7 +133,7 @@ def reason_of(operation: Operation) -> tuple[str, str]:
 
 
 async def require(connection: Connection, ref: Ref) -> None:
-    """Raise `Failure` (2) with the nearest name if the specs have no such object."""
+    """Raise `Failure` (2), suggesting a similar name, if the object is not in the specs."""
     known = list((await connection.repository.read()).objects)
     if str(ref) not in known and not await _is_derived(connection, ref):
         names = [name.split("/", 1)[1] for name in known if name.startswith(f"{ref.kind}/")]

@@ -25,7 +25,8 @@ from specs.spec_set import SpecSet
 class Post(Model):
     """A report from an external monitor.
 
-    With `monitor` it reports a failure, or with `clear` the end of one.
+    If `monitor` is set, the report signals a failure to that monitor. With `clear`, it signals that
+    the failure is over.
     """
 
     message: str = Field(default="", max_length=1000)
@@ -122,7 +123,10 @@ async def _for_monitor(
 def _place(
     cluster: ClusterState, types: TypeCatalogue, spec: External, server: str | None
 ) -> tuple[str, dict[str, int]]:
-    """Return the server that a failure is about, and the run of the group there."""
+    """Return the server that a reported failure is about, and {group: epoch}.
+
+    The mapping is empty unless the monitor is active only while a group runs.
+    """
     if server is not None and spec.companion is None:
         return server, {}
     kind, _, group = (spec.companion or spec.target).partition("/")

@@ -1,7 +1,7 @@
 """Restarts a group or a resource in place, as a stop operation followed by a start operation.
 
-The cluster does not know that the two belong together. If the caller gives up between them, the
-target stays stopped, so every failure states what was left behind.
+The cluster treats the two operations as unrelated. If the caller exits between them, the target
+stays stopped. So every error message says in which state the target was left.
 """
 
 import asyncio
@@ -74,8 +74,10 @@ async def restart(
 
 
 def _restartable_on(cluster: ClusterState, ref: Ref, preempt: bool) -> str:
-    """Return the server that runs the target. Raises `Failure` (5) if it does not run, or if that
-    server could not start it again."""
+    """Return the server that runs the target.
+
+    Raises `Failure` (5) if the target is not running, or if that server could not start it again.
+    """
     records, group = cluster.records, ref.name
     if ref.kind == "Resource" and cluster.specs is not None:
         group = cluster.specs.resources[ref.name].spec.group

@@ -54,7 +54,11 @@ def _operations(keys: Keys) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Verb:
-    """One kind of action. It has either a `kind` or a `run`."""
+    """The definition of one kind of action, such as a move.
+
+    Either `kind` names the operation to store for the coordinator, or `run` performs the action
+    directly.
+    """
 
     targets: tuple[str, ...]
     """The kinds of object that it applies to, in lower case."""
@@ -182,7 +186,7 @@ def _power_verb(*options: str) -> Verb:
 def _amending_verb(
     amended: procedures.Amendment, *kinds: ProcedureKind, needs_password: bool = False
 ) -> Verb:
-    """Return a verb that changes the open procedure, if that is of one of these kinds."""
+    """Return a verb that applies `amended` to an unfinished procedure of the given kinds."""
 
     async def plan(call: Call) -> ActionPlan:
         found = call.cluster.records.procedures.get(CLUSTER)
@@ -308,7 +312,10 @@ else:
 
 
 class Action(Model):
-    """What the command of that name does. For a pause, `force` is `--now`."""
+    """An action, which does the same as the command named by `verb`.
+
+    For a pause, `force` corresponds to the option `--now`.
+    """
 
     verb: VerbName
     target: str = Field(max_length=200, examples=["group/web", "server/n1", "cluster"])
@@ -361,7 +368,10 @@ def action_of(verb: str, ref: Ref | None, **options: Any) -> Action:
 
 
 def named_objects(action: Action, cluster: ClusterState) -> list[Ref]:
-    """Return the objects that must exist. A pause can be ended after its group was deleted."""
+    """Return the objects that must exist for the action to be valid.
+
+    Ending a pause does not require its group, which may have been deleted.
+    """
     is_paused = action.verb == "resume" and pause_name(action.target) in cluster.records.pauses
     refs = [] if action.target == CLUSTER or is_paused else [parse_ref(action.target)]
     return [*refs, Ref("Server", action.to)] if action.to else refs

@@ -1,9 +1,8 @@
 """Gives an operator access to a stopped group's shared disk (`clusterctl volume unlock`).
 
-The disk is reserved as its owner would reserve it, with an epoch of its own, which the group's
-record skips from then on. So whoever owned the group or unlocked the disk before is shut out, and
-the next owner has a newer epoch and shuts this server out. Only one person at a time has a disk.
-The cluster's events record each use.
+The disk is reserved in the same way as by a group's owner, with a new epoch that no owner will use.
+This locks out earlier owners and earlier unlocks. The next owner gets a newer epoch, which locks
+out this server. Only one user can unlock a disk at a time, and each unlock is recorded as an event.
 """
 
 import asyncio
@@ -48,8 +47,10 @@ RUN_DIRECTORY = Path("/run/clusterctl")
 async def hold_open(
     cli: CliContext, name: str, ttl_s: float, why: str, on_unlocked: Callable[[str], None]
 ) -> str:
-    """Unlock the disk until the time is up or somebody needs it, and return why it ended. Raises
-    `Failure`."""
+    """Keep the disk unlocked until `ttl_s` has passed, its group starts, or the user interrupts.
+
+    Return the reason why the unlock ended. Raises `Failure`.
+    """
     async with connected(cli) as connection:
         await require(connection, Ref("Resource", name))
         cluster = await read_cluster_state(connection, ("Resource", "Group"), cli.types())
@@ -92,7 +93,7 @@ async def hold_open(
 class _Right:
     """The exclusive right to use one disk, at a newly allocated epoch.
 
-    `guard` holds until the group is started.
+    `guard` is a store comparison that succeeds until the disk's group is started.
     """
 
     epoch: int
@@ -183,8 +184,10 @@ class _Opened:
             raise Failure(f"refused: {error}", ExitCode.REFUSED) from error
 
     async def until(self, guard: Unchanged, ttl_s: float) -> str:
-        """Wait until the time is up, the group is started, or a signal arrives; return which one it
-        was."""
+        """Wait until `ttl_s` has passed, the group is started, or a signal arrives.
+
+        Return the reason.
+        """
         loop, stopped = asyncio.get_running_loop(), asyncio.Event()
         signals = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
         for number in signals:
@@ -219,8 +222,8 @@ class _Opened:
     async def give_back(self) -> None:
         """Release the disk.
 
-        Raises `Failure` if that is impossible; an operator must then release it, and nobody else
-        gets it before the unlock expires.
+        Raises `Failure` if that is impossible. An operator must then release the disk, and nobody
+        else can unlock it until this unlock expires.
         """
         try:
             # The group's new owner may be this server: what it has mounted is its own.

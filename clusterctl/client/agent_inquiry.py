@@ -14,9 +14,9 @@ REPLY_TIMEOUT_S = 10.0
 async def ask_for_metadata(
     connection: Connection, agents: Iterable[str], servers: Iterable[str], *, texts: bool = False
 ) -> Mapping[str, AgentAnswer]:
-    """Return the responses by server, omitting servers that did not respond.
+    """Ask the servers for the metadata of OCF agents, and return the responses by server.
 
-    `texts` asks for the long descriptions, too. Without any answer the result is empty.
+    Servers that did not respond are omitted. With `texts`, the long descriptions are included.
     """
     names = tuple(sorted(set(agents)))
     return await inquire(

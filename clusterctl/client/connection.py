@@ -27,9 +27,9 @@ StoreFactory = Callable[[Settings, Clock], Store]
 
 
 def open_etcd(settings: Settings, clock: Clock, patience_s: float = 0.0) -> Store:
-    """Open the real store. Importing it costs about 100 ms, so only commands that need it do.
+    """Open a client for etcd. Raises `Failure` (2) for a malformed endpoint.
 
-    Raises `Failure` (2) for a malformed endpoint.
+    The client is imported only here, because the import takes about 100 ms.
     """
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # its C core would write into our output
     from reconciler.adapters.etcd import EtcdStore, StoreTiming, TlsFiles
@@ -52,7 +52,10 @@ def discover_types() -> "TypeCatalogue":
 
 @dataclass(slots=True)
 class CliContext:
-    """The `ctx.obj` of every command. Tests put their own store and clock in."""
+    """The `click` context object (`ctx.obj`) of every command.
+
+    Tests can replace its store and clock.
+    """
 
     choice: Choice = field(default_factory=Choice)
     open_store: StoreFactory = open_etcd

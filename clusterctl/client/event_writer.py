@@ -17,9 +17,10 @@ KEEP_S = 24 * 3600.0
 
 @dataclass(frozen=True, slots=True)
 class EventWriter:
-    """Stores an event for `keep_s`, and the operations `along` in the same transaction.
+    """Writes an event to the store, where it is kept for `keep_s` seconds.
 
-    If one of the `guards` does not hold, nothing is stored, and `refusal` is the error message.
+    The store operations in `along` are part of the same transaction. If one of the `guards` fails,
+    nothing is stored, and `refusal` is the error message.
     """
 
     connection: Connection

@@ -1,4 +1,4 @@
-"""Ends a failed command with one sentence, one exit code, and the next command to type.
+"""Defines how a command fails: with a message, an exit code, and a suggested next command.
 
 `clusterctl.app.run` turns everything that a command raises into a `Failure` and prints it.
 """
@@ -12,7 +12,10 @@ from specs.errors import SpecError
 
 
 class Failure(Exception):
-    """`message` is a sentence for people; `next_command` is shown as the last line if given."""
+    """An error that is reported to the user.
+
+    `message` says what went wrong. `next_command`, if given, is suggested on the last line.
+    """
 
     def __init__(self, message: str, code: ExitCode, next_command: str = "") -> None:
         super().__init__(message)

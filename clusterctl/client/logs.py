@@ -42,7 +42,10 @@ class Logs:
 
 
 class Answers:
-    """What the servers have sent for one inquiry. `latest` has the last batch of each."""
+    """The log lines that the servers have sent for one request.
+
+    `latest` has each server's last batch.
+    """
 
     def __init__(self, connection: Connection, query: LogQuery) -> None:
         self._connection, self._query = connection, query
@@ -70,7 +73,10 @@ class Answers:
         self._arrived.set()
 
     def take(self, held_s: float = 0.0) -> Logs:
-        """Return the new notes, the lines that have waited so long, and all earlier lines."""
+        """Remove and return the new notes, and the log lines that have been buffered for `held_s`.
+
+        Lines with earlier timestamps are returned too, so that the output stays in order.
+        """
         due = self._connection.clock.now() - held_s
         last = max((line.at_wall for at, line in self._held if at <= due), default=float("-inf"))
         lines = [line for _, line in self._held if line.at_wall <= last]
@@ -80,7 +86,7 @@ class Answers:
         return Logs(sorted(lines, key=lambda line: line.at_wall), notes, silent)
 
     async def look_for_agents(self) -> set[str]:
-        """Return the queried servers whose agent is running, and record those that have gone."""
+        """Return the queried servers whose agent is running, and note stopped agents."""
         keys = self._connection.keys
         sessions = await self._connection.store.list(keys.session(""))
         there = {keys.parse(item.key)[-1] for item in sessions.items} & set(self._query.servers)
@@ -173,6 +179,6 @@ async def asking(
 
 
 async def fetch_logs(connection: Connection, servers: Iterable[str], query: LogQuery) -> Logs:
-    """Return what the servers have: up to `query.lines` of each. Raises `StoreError`."""
+    """Fetch up to `query.lines` log lines from each server. Raises `StoreError`."""
     async with asking(connection, servers, query) as answers:
         return await answers.first()

@@ -26,7 +26,7 @@ Ref = ObjectRef
 
 
 class NoKind(UsageError):
-    """`word` is not a kind, although one was expected; it may be an object's bare name."""
+    """`word` was expected to be a kind, but is not. It may be an object's name without its kind."""
 
     def __init__(self, word: str, message: str) -> None:
         super().__init__(message)
@@ -34,7 +34,10 @@ class NoKind(UsageError):
 
 
 def parse_kind(text: str) -> str:
-    """Return the kind's name as in files. Raises `UsageError`."""
+    """Parse a kind as typed, such as `groups`, and return it as spelled in specs.
+
+    Raises `UsageError`.
+    """
     kind = _BY_NAME.get(text.lower())
     if kind is None:
         known = [names[0] for names in KINDS.values()]
@@ -52,7 +55,10 @@ def parse_ref(text: str) -> Ref:
 
 
 def parse_revision(text: str, least: int = 1) -> int:
-    """Parse `41` or `r41`. Revision 0 is the time before the first one. Raises `UsageError`."""
+    """Parse a revision number, `41` or `r41`. Raises `UsageError`.
+
+    Revision 0 stands for the state before the first apply.
+    """
     digits = text.removeprefix("r")
     if not digits.isdecimal() or len(digits) > 12 or int(digits) < least:
         raise UsageError(f"{text!r} is not a revision, write it as 41 or r41")
@@ -65,8 +71,10 @@ def refs_of(names: Iterable[str]) -> list[Ref]:
 
 
 def find_ref(text: str, names: Iterable[str]) -> Ref:
-    """Parse `KIND/NAME`, or find the one object of a manifest that has this bare name. Raises
-    `UsageError`."""
+    """Parse `KIND/NAME`, or resolve a name without a kind to the only object with that name.
+
+    Raises `UsageError`.
+    """
     if "/" in text:
         return parse_ref(text)
     known = refs_of(names)
@@ -80,15 +88,18 @@ def find_ref(text: str, names: Iterable[str]) -> Ref:
 
 
 def no_such(ref: Ref, known: Iterable[Ref]) -> Failure:
-    """Return the failure (2) for an object that does not exist, with the nearest name."""
+    """Return a `Failure` (2) for an object that does not exist, suggesting a similar name."""
     hint = nearest(ref.name, (one.name for one in known if one.kind == ref.kind))
     look = f"clusterctl get {ref.kind.lower()}s"
     return Failure(f"there is no {ref.short}{hint}", ExitCode.USAGE, look)
 
 
 def parse_selection(words: tuple[str, ...]) -> dict[str, frozenset[str]]:
-    """Parse `all`, `groups,servers`, `group web db` or `group/web server/n1` into names by kind; no
-    names means all. Raises `UsageError`."""
+    """Parse a selection of objects into a set of names for each kind. Raises `UsageError`.
+
+    Examples are `all`, `groups,servers`, `group web db` and `group/web server/n1`. An empty set
+    selects all objects of the kind.
+    """
     if not words:
         raise UsageError("name what to get, such as all, groups, servers or group/web")
     if words == ("all",):

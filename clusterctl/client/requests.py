@@ -46,8 +46,9 @@ async def inquire(
 ) -> dict[str, T]:
     """Ask the agents, and return their replies by server.
 
-    `read_reply` gets a server and the inquiry's name, and returns None until there is a reply. A
-    timeout, a store error or an unreadable reply ends the wait: the caller reports who is missing.
+    `read_reply` is called with a server and the inquiry's name, and returns None until there is a
+    reply. After a timeout, a store error or an unreadable reply, the replies so far are returned.
+    The caller must report the missing servers.
     """
     name = ulid(connection.clock.wall(), secrets.token_bytes(RANDOM_BYTES))
     asked, replies = set(servers), dict[str, T]()
@@ -67,7 +68,7 @@ async def inquire(
 def agent_answer(
     connection: Connection, model: type[R]
 ) -> Callable[[str, str], Awaitable[R | None]]:
-    """Return a `read_reply` for replies that have a key of their own."""
+    """Return a `read_reply` function for `inquire` that reads each reply from its own store key."""
 
     async def read(server: str, name: str) -> R | None:
         found = await connection.store.get(connection.keys.agent_answer(server, name))

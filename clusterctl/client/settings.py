@@ -44,8 +44,11 @@ class Choice:
 
 
 def resolve(choice: Choice) -> Settings:
-    """Return the settings. Raises `Failure`: 2 for a wrong context file, 3 if no cluster is chosen,
-    8 if a file is not readable."""
+    """Return the connection settings for the chosen cluster.
+
+    Raises `Failure` with exit code 2 for an invalid context file, 3 if no cluster is chosen, and 8
+    if a file is not readable.
+    """
     context = _context(choice)
     cluster = choice.cluster or context.get("cluster")
     endpoints = _split(choice.endpoints) or _split(context.get("endpoints"))

@@ -1,4 +1,4 @@
-"""Ends watches of the store, and reports when one receives nothing."""
+"""Closes store watches, and tells the user when a watch stops receiving updates."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -16,8 +16,10 @@ def tell_silence(reason: str) -> None:
 
 
 async def close(batches: AsyncIterator[WatchBatch]) -> None:
-    """End a watch now instead of leaving it to the garbage collector. A watch that does not end in
-    time is abandoned, so that no command hangs on it."""
+    """Close a store watch now, instead of leaving it to the garbage collector.
+
+    A watch that does not close in time is abandoned, so that the command does not hang.
+    """
     end = getattr(batches, "aclose", None)
     if end is not None:
         with suppress(TimeoutError):

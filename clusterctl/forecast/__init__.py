@@ -1,7 +1,7 @@
 """Predicts the effects of faults on a cluster (docs/guides/forecasts.md).
 
-Begin with `scenario.py`: the faults, and what they hit. `model.py` plays them with the agents' own
-`decide`, and `outcome.py` reads the result off the model; both are pure. `rehearsal.py` plays them
-in a lab, on the specs that `stand_ins.py` makes; `in_lab.py` holds the programs that run there.
-These modules may import the rest of `clusterctl` except its commands.
+Begin with `scenario.py`, which describes the cluster and the faults. `model.py` simulates the
+faults with the agents' own `decide`, and `outcome.py` extracts the result; both are pure.
+`rehearsal.py` injects the faults in a lab, using specs from `stand_ins.py` and the programs in
+`in_lab.py`. These modules may import the rest of `clusterctl` except its commands.
 """

@@ -23,7 +23,10 @@ from reconciler.loops.start_order import wanted
 def after_pause(
     records: StoredRecords, paused: Snapshot, resumed: Snapshot, earlier: Specs
 ) -> list[str]:
-    """Return a sentence for each action. `earlier` are the specs with which the pause began."""
+    """Return a sentence for each action that the cluster would take if the pause ended now.
+
+    `earlier` are the specs from when the pause began.
+    """
     groups = [
         group
         for group in sorted(resumed.specs.groups)

@@ -1,8 +1,7 @@
 """Simulates a cluster in virtual time. Every decision is made by the agents' own `decide`.
 
-The model supplies the world around it: who hears whom, who reaches the store, and starts, stops and
-fences, which take as long as they did before. Starts and stops succeed, and a server that is off
-stays off.
+The model simulates heartbeats, access to the store, starts, stops and fences. Durations come from
+earlier measurements. Starts and stops always succeed, and a server that is off stays off.
 """
 
 import copy
@@ -88,8 +87,8 @@ class Model:
     def after(self, faults: Faults, *, timed: bool = True, until: float = 0.0) -> Self:
         """Return a copy of the model after the faults, simulated until it is stable.
 
-        Unless `timed`, starts, stops and fences take no time, which needs fewer steps. It runs at
-        least `until` that time.
+        Unless `timed` is set, starts, stops and fences take no time, which needs fewer steps. The
+        simulation runs at least to the time `until`.
         """
         other = copy.copy(self)
         for name, value in vars(self).items():
@@ -102,7 +101,7 @@ class Model:
         return other
 
     def stranded(self) -> dict[str, str]:
-        """Map each group that went down with its owner, and has no new one, to that server."""
+        """Map each group that went down with its owner, and was not taken over, to that owner."""
         owners = {group: one.record.owner for group, one in self.store.area("groups").items()}
         return {
             group: server
@@ -113,9 +112,9 @@ class Model:
         }
 
     def running(self) -> dict[str, list[str]]:
-        """Map each running group to its servers.
+        """Map each running group to the servers that run it.
 
-        There is only one, unless the group accepts the proof `none`.
+        A group has more than one server only if it accepts the proof `none`.
         """
         found: dict[str, list[str]] = {}
         for (server, group), local in self._local.items():
@@ -133,7 +132,7 @@ class Model:
         }
 
     def come_to_rest(self, served: set[str], until: float = 0.0) -> None:
-        """Simulate until all groups in `served` serve again, or no pending timeout can help."""
+        """Simulate until all groups in `served` are available, or no timeout can help."""
         timing, self._busy_at = self.specs.timing, self.now
         noticed_s = timing.silence + timing.challenge_timeout + LOOK_AGAIN_S
         for _ in range(MAX_STEPS):
@@ -255,7 +254,10 @@ class Model:
         }
 
     def _unheard_since(self, me: str, peers: dict[str, PeerView]) -> dict[str, float]:
-        """Return what `pulse.witnesses` would know on this server."""
+        """Return, for each silent peer, since when enough servers have missed its heartbeats.
+
+        This simulates `pulse.witnesses` on the server `me`.
+        """
         silence, found = self.specs.timing.silence, {}
         for name in (name for name, peer in peers.items() if peer.silent):
             witnesses = [n for n, p in peers.items() if not p.silent and name in p.sees_silent]
@@ -344,7 +346,10 @@ class Model:
             self._set(snapshot.me, LocalGroup(group, want.epoch, Phase.STOPPING))
 
     def _mirror(self, snapshot: Snapshot, group: str, epoch: int) -> None:
-        """Record which copies of the group's disks stay current. Writes wait for that record."""
+        """Record which sides of the group's mirrors are still up to date.
+
+        Writes to a mirror are blocked until that is recorded.
+        """
         self.suspended.discard(group)
         for name, resource in self.specs.resources_of(group).items():
             if (mirror := resource.spec.mirror()) is None:
@@ -378,7 +383,7 @@ class Model:
 def longest_silence_s(timing: Timing) -> float:
     """Return the longest time that a cluster may take to react to a fault.
 
-    That is the expiry of a session, followed by the deadline of its server.
+    That is the time for a server's session to expire, plus that server's deadline after the expiry.
     """
     return 2 * timing.session_ttl + timing.dead_man
 

@@ -18,7 +18,10 @@ _SINGLES = {"coordinator": "coordinator", "fence-slot": "fence_slot", "store": "
 
 
 class ModelStore:
-    """`tables` is replaced at each write, so a server that is cut off keeps what it saw last."""
+    """The store of a simulated cluster.
+
+    Each write replaces `tables` with a new object, so a disconnected server can keep the old one.
+    """
 
     def __init__(self, subject: Subject) -> None:
         records = subject.records or _just_installed(subject.specs)

@@ -40,7 +40,10 @@ _MARKS = {Fate.STAYS: "ok", Fate.MOVES: "ok", Fate.STARTS: "ok", Fate.OFFLINE: "
 
 @dataclass(frozen=True)
 class GroupOutcome:
-    """The result for one group. `at_least` means that part of the outage was never measured."""
+    """The simulated result for one group.
+
+    `at_least` means that the outage is a lower bound, because some steps were never measured.
+    """
 
     name: str
     before: str | None
@@ -67,7 +70,8 @@ class Outcome:
     """The result of a simulation.
 
     `story` lists what happened, with the seconds since the faults. `weak_points` maps each server,
-    network and client cable to the groups that its loss would then stop; None if unknown.
+    network and client cable to the groups that would stop if it failed too. It is None if that is
+    unknown.
     """
 
     groups: Sequence[GroupOutcome]
@@ -232,7 +236,10 @@ def _client_cables(model: Model, groups: set[str]) -> set[tuple[str, str]]:
 
 
 def _effects_of_files(now: Model, applied: Model) -> Iterator[str]:
-    """Yield what happens before the faults, and is therefore not in the table."""
+    """Yield the effects of applying the spec files.
+
+    They happen before the simulated faults, so the result table does not show them.
+    """
     ran, runs = now.running(), applied.running()
     for group in sorted(ran.keys() & _written(now)):
         if ran[group] != runs.get(group):

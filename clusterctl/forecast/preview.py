@@ -3,7 +3,7 @@
 It runs the agents' own decisions on the current records with the new specs, until nothing changes
 any more.
 
-Sessions stand for heartbeats here, so this is a forecast, never a proof.
+Every server with a session is assumed to send heartbeats, so the prediction may be wrong.
 """
 
 from collections.abc import Iterator, Mapping
@@ -55,10 +55,10 @@ class ImpactKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Impact:
-    """The expected effect on a group. `about_ms` estimates the outage of its services from their
-    last starts and stops; None when there are no measurements.
+    """The expected effect of an apply on one group.
 
-    The other fields say for programs what `text` says. No `resources` means the whole group.
+    `about_ms` is the outage estimated from the last starts and stops, or None without measurements.
+    The other fields are a machine-readable form of `text`. Empty `resources` means the whole group.
     """
 
     group: str
@@ -72,7 +72,7 @@ class Impact:
 
 @dataclass(frozen=True, slots=True)
 class _Settled:
-    """The records after all automatic steps, or after as many as there was time for."""
+    """The simulated records after all automatic steps, or as many as fit within the time limit."""
 
     owned: Mapping[str, Ownership]
     verdicts: Mapping[str, Verdict]
@@ -80,8 +80,11 @@ class _Settled:
 
 
 def preview(records: StoredRecords, old: Specs, new: Specs, wall: float) -> tuple[Impact, ...]:
-    """Return the impacts, sorted by group. Changes that would happen without the apply are left
-    out. Without any session nobody decides, and the result is empty."""
+    """Return the impacts of the new specs, sorted by group.
+
+    Changes that would also happen without the apply are omitted. The result is empty if no agent
+    has a session.
+    """
     before, after = _settled(records, old, wall), _settled(records, new, wall)
     keys = Keys(new.cluster.metadata.name)
     found: list[Impact] = []
@@ -113,7 +116,10 @@ def preview(records: StoredRecords, old: Specs, new: Specs, wall: float) -> tupl
 
 
 def _unreadable(records: StoredRecords, group: str) -> Impact:
-    """Return the impact on a group with an unknown owner: it may stop where it reportedly runs."""
+    """Return the impact on a group whose ownership record is unreadable.
+
+    The group may stop on any server that reports running it.
+    """
     reports = (one for one in records.group_status.values() if one.group == group)
     here = min((one.server for one in reports if one.phase is not Phase.OFFLINE), default=None)
     return Impact(group, "no forecast: this version cannot read the group's record", stops_on=here)
@@ -199,8 +205,7 @@ def _they(names: list[str], verb: str) -> str:
 def _grown(
     before: Mapping[str, Resource], after: Mapping[str, Resource], again: list[str]
 ) -> Iterator[str]:
-    """Yield a sentence for each mirrored disk that grows. A disk that restarts grows at its
-    restart."""
+    """Yield a sentence for each mirrored disk that grows, either in use or at its restart."""
     for name in sorted(set(before) & set(after)):
         was, now = before[name].spec.mirror(), after[name].spec.mirror()
         if was is not None and now is not None and was.size < now.size:

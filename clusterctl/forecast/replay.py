@@ -45,8 +45,11 @@ class Recording(BaseModel):
 
 
 def choose(kept: Sequence[LogLine], wanted: str) -> LogLine:
-    """Return the decision with this id. For an object, return the last one that placed or fenced
-    it, or else the last one about it."""
+    """Return the recorded decision whose id is `wanted`.
+
+    If `wanted` names an object, return the last decision that placed or fenced it, or else the last
+    decision that mentions it.
+    """
     steps = [(one, step.split()) for one in kept for step in one.text.split(", ")]
     named = {word for _, words in steps for word in words}
     spellings = (wanted.lower(), f"group/{wanted}", f"server/{wanted}")

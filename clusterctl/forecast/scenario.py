@@ -28,9 +28,10 @@ class Faults:
 
 @dataclass(frozen=True)
 class Subject:
-    """The cluster before the faults. It has no `records` if it exists only as files.
+    """The cluster to simulate, as it is before the faults.
 
-    `members` tells of each member of the store whether it runs.
+    It has no `records` if it exists only as spec files. `members` maps each member of the store to
+    whether it is running.
     """
 
     specs: Specs
@@ -76,7 +77,10 @@ def _known(what: str, name: str, known: Collection[str]) -> str:
 
 
 def network_of(specs: Specs, address: str) -> str:
-    """Return the cluster's network that has this address; "" for any other, and for a name."""
+    """Return the name of the cluster network that contains this IP address.
+
+    Return "" if no network does, or if `address` is a host name.
+    """
     try:
         parsed = ipaddress.ip_address(address)
     except ValueError:

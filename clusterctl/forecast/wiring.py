@@ -21,8 +21,8 @@ class Wiring:
     `store_addresses` has the addresses of each member in a live cluster. For spec files, members
     use the first two networks, as after `cluster init` with `--private` and `--public`.
 
-    Two fields hold what is broken already: `lost` are (server, peer, path) without heartbeats, and
-    `failed_tests` say by (executor, victim, level) why a fence device fails.
+    Two fields describe existing faults. `lost` lists each (server, peer, path) without heartbeats.
+    `failed_tests` maps (executor, victim, level) to the error of a failing fence device.
     """
 
     specs: Specs
@@ -68,7 +68,10 @@ class Wiring:
         return replace(self, off=off, cuts=cuts, unfenceable=self.unfenceable | faults.unfenceable)
 
     def _store_networks(self, member: str) -> set[str]:
-        """Return the networks on which a member listens. An older one uses only the first."""
+        """Return the networks on which an etcd member listens.
+
+        Older members use only the first network.
+        """
         names = [network.name for network in self.specs.cluster.spec.networks]
         if self.store_addresses is None:
             return set(names[:2])
@@ -85,7 +88,7 @@ class Wiring:
 
     @cached_property
     def voters(self) -> frozenset[str]:
-        """Return the running members of the store that reach the best possible leader."""
+        """Return the largest set of running etcd members that can reach a common leader."""
         running = [name for name, runs in self.members.items() if runs and name not in self.off]
         followers = ({m for m in running if self._reaches_member(m, leader)} for leader in running)
         return frozenset(max(followers, key=len, default=()))
@@ -113,7 +116,10 @@ class Wiring:
         }
 
     def linked(self, server: str, paths: Iterable[str]) -> set[str]:
-        """Return the server and those that it reaches on these paths; without any, on a network."""
+        """Return the server and the peers that it can reach over these heartbeat paths.
+
+        If `paths` is empty, use all networks of the server.
+        """
         return {server} | {
             peer
             for path in paths or self.specs.servers[server].spec.addresses
@@ -140,7 +146,7 @@ class Wiring:
         return [address for address, name in networks.items() if (server, name) in self.cuts]
 
     def why_no_fence(self, intent: FenceIntent) -> str:
-        """Explain why this attempt fails; "" if it switches its victim off."""
+        """Return why this fence attempt would fail, or "" if it would succeed."""
         if intent.victim in self.unfenceable:
             return "its fence device does not answer"
         if failed := self.failed_tests.get((intent.executor, intent.victim, intent.level)):

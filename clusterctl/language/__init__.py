@@ -1,9 +1,9 @@
 """Shows texts in English, Japanese or Chinese. The English text is the key of its translation.
 
-New code asks with `_`. Everything else, the agents too, makes and stores English sentences, which
-`translated` recognises where they are shown (`sentences`). The translations are in `catalogues/`;
-`jinja` serves the console and `terminal` the command line. Every command imports this file, so it
-loads nothing more for English.
+New code translates a text by calling `_`. Other code, including the agents, produces English
+sentences, which `translated` recognises when they are displayed (see `sentences`). The translations
+are in `catalogues/`. `jinja` serves the console, and `terminal` the command line. Every command
+imports this file, so it loads nothing else for English.
 """
 
 from collections.abc import Iterator
@@ -33,7 +33,7 @@ def use_language(tag: str) -> Iterator[None]:
 
 
 def language_of(name: str) -> str | None:
-    """Return our tag for a tag or a locale such as `ja_JP.UTF-8`, or None if we have none."""
+    """Return the supported language tag for a tag or a locale such as `ja_JP.UTF-8`, or None."""
     first, *rest = name.strip().lower().partition(".")[0].replace("_", "-").split("-")
     if first == "zh":
         return "zh-Hans" if "hans" in rest or _TRADITIONAL_CHINESE.isdisjoint(rest) else None
@@ -57,7 +57,7 @@ def negotiate(accept_language: str, chosen: str | None = None) -> str:
 
 
 def _(text: str, /, **fields: object) -> str:
-    """Translate a text, and fill in its named fields as they are."""
+    """Translate a text, and fill in its named fields. The field values are not translated."""
     if (tag := _current.get()) != ENGLISH:
         from clusterctl.language.catalogue import translations
 
@@ -71,9 +71,9 @@ def N_(text: str) -> str:  # noqa: N802 - gettext's usual name
 
 
 def translated(text: object) -> str:
-    """Translate a finished English sentence, or the word for a state. Unknown parts stay.
+    """Translate a complete English sentence, or the name of a state. Unknown parts stay in English.
 
-    Never pass a name or a user's text alone: a group may be called `online`.
+    Never pass an object's name or a user's text alone: a group called `online` would be translated.
     """
     if (tag := _current.get()) == ENGLISH:
         return str(text)

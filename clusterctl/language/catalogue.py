@@ -23,7 +23,7 @@ def path_of(tag: str) -> Path:
 
 @functools.cache
 def translations(tag: str) -> Mapping[str, str]:
-    """Return the translation of each English text that is not to stay as it is."""
+    """Map English texts to their translations, omitting texts that stay in English."""
     unwrapped = _FUZZY.sub("", path_of(tag).read_text(encoding="utf-8")).replace('"\n"', "")
     # PO quotes a string as JSON does.
     pairs = ",".join(f"{english}:{other}" for english, other in _ENTRY.findall(unwrapped))

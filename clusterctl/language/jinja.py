@@ -9,7 +9,10 @@ if TYPE_CHECKING:
 
 
 def install(environment: "Environment") -> None:
-    """Add the names. Their results are plain text, which the template escapes like any other."""
+    """Add the translation helpers to a Jinja environment.
+
+    They return plain text, which templates escape like any other value.
+    """
     from jinja2 import pass_context
 
     environment.globals.update(_=_, current_language=current_language, LANGUAGES=LANGUAGES)

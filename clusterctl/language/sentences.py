@@ -70,7 +70,7 @@ class _Template:
         return self.length <= _VAGUE and not re.search("[:;(]", "".join(self.literals))
 
     def is_confirmed_by(self, values: Sequence[str], parts: Sequence[_Reading]) -> bool:
-        """Return whether the values are clearly what a vague template expects."""
+        """Return whether the field values are specific enough to trust a vague template."""
         texts = [n for n, value in enumerate(values) if value and self.kinds[n] == "text"]
         ours = [n for n in texts if 2 * parts[n].explained > len(values[n])]
         if not all(n in ours or _is_name(values[n]) for n in texts):
@@ -146,12 +146,12 @@ def _is_name(text: str) -> bool:
 
 
 def _whole_words(template: str) -> list[str]:
-    """Return the words that every sentence of this template has: those that touch no field."""
+    """Return the template's words that are not joined to a field, and so occur in every match."""
     return re.findall(r"(?<![A-Za-z}])[A-Za-z]{2,}(?![A-Za-z{])", template)
 
 
 class _Parser:
-    """Finds the best reading of one line, with the templates that may occur in it."""
+    """Finds the best way to match one line against the message templates that may occur in it."""
 
     def __init__(self, translations: Mapping[str, str], templates: Sequence[_Template]) -> None:
         self._translations, self._templates = translations, templates
@@ -160,7 +160,7 @@ class _Parser:
         self._steps = 0
 
     def read(self, text: str) -> _Reading:
-        """Read the text as a whole, or as a first part, punctuation, and a rest."""
+        """Match the text as a whole, or split it at punctuation and match the parts."""
         if text not in self._seen:
             best = self._clause(text)
             for gap in _BREAK.finditer(text):
@@ -172,7 +172,7 @@ class _Parser:
         return self._seen[text]
 
     def _clause(self, text: str) -> _Reading:
-        """Read one text, which may follow the name of its subject: `n1 has no session`."""
+        """Match one clause, which may begin with an object's name, as in `n1 has no session`."""
         best = self._whole(text)
         subject, _, predicate = text.partition(" ")
         if _is_name(subject) or predicate.startswith(("is ", "has ", "was ", "restarts ")):

@@ -1,7 +1,8 @@
 """The process that sends notifications; the agent runs it while the specs have a Notifier.
 
-Begin with `service`, which follows the events. `outbox` sends them for one Notifier, by the pure
-rules of `routing` (which events) and `delivery` (who sends what, and when). `notice` is what is
-sent, and `channels` has one file for each way. `identify` keeps the chassis lights. This folder may
-import `reconciler` and the rest of `clusterctl`; no command imports it.
+Begin with `service`, which watches the events. `outbox` sends them for one Notifier. `routing`
+selects the events, and `delivery` decides which server sends them and when. `notice` defines the
+message, and `channels` has one file for each channel. `identify` controls the chassis lights.
+
+This package may import `reconciler` and the rest of `clusterctl`. No command imports it.
 """

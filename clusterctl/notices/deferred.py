@@ -1,4 +1,4 @@
-"""Retries a mail for the recipients that were deferred (4xx), as by greylisting, and no others."""
+"""Resends a mail to the recipients that were temporarily refused (4xx), as by greylisting."""
 
 from collections.abc import Callable
 from contextlib import suppress
@@ -23,9 +23,10 @@ Report = Callable[[str], None]
 def with_mail(
     mails: Mails, notice: Notice, to: tuple[str, ...], wall: float, lost: Report
 ) -> Mails:
-    """Add a mail to the queue.
+    """Return the retry queue with a new mail added.
 
-    On overflow, keep the first ones, which name the cause, and the newest.
+    If the queue is full, keep the oldest mails, which name the cause, and the new mail. Dropped
+    mails are reported to `lost`.
     """
     text = notice.text
     if len(text) > TEXT_LIMIT:
@@ -41,7 +42,7 @@ def pause_s(mails: Mails) -> float:
 
 
 async def retried(mails: Mails, spec: NotifierSpec, wall: float, lost: Report) -> Mails:
-    """Try the mails within about one `timeout`, and return those that still wait."""
+    """Resend deferred mails for about one `timeout`, and return those still deferred."""
     left, wanted = list(mails), spec.mail.to if spec.mail else ()
 
     async def try_all() -> str:

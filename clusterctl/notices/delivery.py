@@ -1,6 +1,7 @@
 """Decides what goes into the next notification, who sends it, and when. Pure.
 
-A notice is recorded only after it was sent, so a crash in between repeats it and never loses it.
+A notification is recorded only after it was sent. So a crash in between causes a duplicate, never a
+loss.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -23,8 +24,9 @@ TAKEOVER_MARGIN_S = 5.0
 class Waiting:
     """An event that has been queued since `seen_at`, on this server's clock.
 
-    One that is not `selected` by a route is sent only if it ends reported trouble. One that is
-    `notified` was sent by its own server while the store was away.
+    If no route has `selected` the event, it is sent only if it resolves a problem that was reported
+    earlier. `notified` means that the event's own server already sent it while the store was
+    unavailable.
     """
 
     item: Item
@@ -36,7 +38,11 @@ class Waiting:
 
 @dataclass(frozen=True, slots=True)
 class Digest:
-    """The items of a notice, how many did not fit, and `Delivery.told` once it is sent."""
+    """The content of the next notification.
+
+    It has the items, the number of events that did not fit, and the value to store as
+    `Delivery.told` after sending.
+    """
 
     items: tuple[Item, ...]
     more: int
@@ -75,7 +81,7 @@ def digest(waiting: Iterable[Waiting], before: Mapping[str, float], spec: Notifi
 
 
 def _forget_ended(known: dict[str, float], event: str) -> bool:
-    """Remove the problem that this event resolves, and return whether there was one."""
+    """Remove the problems that this event resolves from `known`; return True if it had any."""
     if event not in ENDS:
         return False
     names = {mark: mark.rsplit(" ", 2)[1] for mark in known}
@@ -86,16 +92,19 @@ def _forget_ended(known: dict[str, float], event: str) -> bool:
 
 
 def patience(record: Delivery, spec: NotifierSpec, me: str, online: Sequence[str]) -> float:
-    """Return how long this server waits for the servers ahead of it to send a due notification.
+    """Return how many seconds this server waits for preceding servers to send a due notification.
 
-    A dead server is not in the line. One whose process hangs is passed over after this time.
+    Dead servers are not waited for. A server whose process hangs is skipped after this time.
     """
     line = sorted(online, key=lambda name: (name < record.sender, name))
     return (line.index(me) if me in line else len(line)) * (spec.timeout + TAKEOVER_MARGIN_S)
 
 
 def after_success(record: Delivery, spec: NotifierSpec, me: str, wall: float) -> Delivery:
-    """Count a notice: `BURST` of them may follow each other, then one each `groupInterval`."""
+    """Return the delivery record after a notification was sent, with its rate limit updated.
+
+    Up to `BURST` notifications may be sent at once, and then one per `groupInterval`.
+    """
     allowed = (BURST - 1) * spec.group_interval
     ahead = min(max(record.busy_wall - wall, 0.0), allowed) + spec.group_interval
     return Delivery(
@@ -113,7 +122,10 @@ def after_success(record: Delivery, spec: NotifierSpec, me: str, wall: float) ->
 def after_failure(
     record: Delivery, me: str, online: Sequence[str], error: str, *, login: bool
 ) -> Delivery:
-    """Pass the notification to the next server, whose network or secret may work."""
+    """Return the delivery record after a failed attempt, so that the next server tries.
+
+    That server's network or credentials may work.
+    """
     pause = min(0.25 * 2 ** min(record.failures, 10), MAX_PAUSE_S)
     update = {
         "sender": min(online, key=lambda name: (name <= me, name), default=me),

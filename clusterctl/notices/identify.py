@@ -1,6 +1,7 @@
 """Keeps the chassis light of dead and unhealthy servers on, so that people find them in the rack.
 
-A light is asked for a limited time and renewed, so none stays on because its sender died.
+Each light is switched on for a limited time and then renewed, so it goes off if the requesting
+server dies.
 """
 
 import asyncio
@@ -47,7 +48,10 @@ class ChassisLights(Outbox):
         return LOOK_S if self._asked_at else None
 
     async def test(self) -> str:
-        """Light the next server for a moment. Raises `SendError`."""
+        """Briefly switch on the chassis light of the next server by name, and return a message.
+
+        Raises `SendError`.
+        """
         server = min(self._link.setup.servers, key=lambda name: (name <= self._me, name))
         await self._light(server, TEST_S)
         return f"the light of {server} is on for {TEST_S} s"

@@ -1,4 +1,4 @@
-"""Delays the first events of an incident, so that one notification has its outcome. Pure."""
+"""Delays an incident's first events, so that one notification also reports the outcome. Pure."""
 
 from collections.abc import Sequence
 

@@ -23,7 +23,8 @@ _NOT_SHOWN = (WHOLE_OUTPUT, "candidates", "epoch", "notified")
 class Item:
     """An event in a notification. `subject` is what it is about, such as `group/web`.
 
-    `count` says how many like it were folded into it; `resolves` that it ends reported trouble.
+    `count` is the number of similar events merged into this item. `resolves` means that the event
+    resolves a problem that was reported earlier.
     """
 
     event: EventRecord
@@ -33,7 +34,7 @@ class Item:
     resolves: bool = False
 
     def redacted(self) -> "Item":
-        """Return the item without what looks like a secret: a reason may quote a program."""
+        """Return the item with secrets redacted, because it may quote program output."""
         if self.subject.startswith("notifier/"):
             return self  # a `SendError` has no secret, but may name a file called "token"
         fields = Redactor().clean(self.event.fields, "")
@@ -67,9 +68,10 @@ class Item:
 
 @dataclass(frozen=True, slots=True)
 class Notice:
-    """What one server sends at once. `more` counts events that did not fit.
+    """One notification: the events that a server sends together.
 
-    `alone` means that the store takes no events, so that the sender knows only its own.
+    `more` counts the events that did not fit. `alone` means that the store accepts no events, so
+    the sender knows only its own events.
     """
 
     cluster: str
@@ -89,7 +91,10 @@ class Notice:
 
     @property
     def title(self) -> str:
-        """Name a failover if there is one; the events that led to it are not counted."""
+        """Return the title of the notification.
+
+        If there was a failover, the title names it, and does not count the events that led to it.
+        """
         head, others = self.worst, len(self.items) + self.more - 1
         if failovers := [item for item in self.items if item.event.name == FAILOVER]:
             head = failovers[0]
@@ -124,7 +129,7 @@ class Notice:
             yield item, f"{item.line} {self.remark if item is self.items[-1] else ''}".strip()
 
     def to_json(self) -> dict[str, Any]:
-        """Return the contract of webhooks and scripts."""
+        """Return the JSON document that webhooks and scripts receive."""
         return {
             "id": self.id,
             "cluster": self.cluster,
@@ -156,7 +161,7 @@ def _word(item: Item) -> str:
 
 
 def _shorten(text: str, limit: int) -> str:
-    """Return one printable line that is cut between words, where it has any."""
+    """Return the text as one printable line, cut to `limit` at a word boundary if possible."""
     line = " ".join(clean(text).split())
     if len(line) <= limit:
         return line

@@ -1,4 +1,7 @@
-"""Sends the notices of one Notifier. Every server has the same queue, and one at a time sends."""
+"""Sends the notifications of one Notifier.
+
+Every server keeps the same queue, but only one server sends at a time.
+"""
 
 import asyncio
 import math
@@ -29,7 +32,11 @@ SAVE_AGAIN_S = 2.0
 
 
 class Outbox:
-    """The queue of one Notifier. Without a stored record it begins after the revision `since`."""
+    """The queue of events for one Notifier.
+
+    If no delivery record is stored yet, the queue starts with the events after the store revision
+    `since`.
+    """
 
     def __init__(self, name: str, link: AgentLink, connection: Connection, since: int) -> None:
         self.name, self.spec = name, link.setup.notifiers[name]
@@ -56,7 +63,7 @@ class Outbox:
             self._note(self._record.model_copy(update={"pause_s": 0.0, "failures": 0}))
 
     def take_record(self, stored: KeyValue) -> None:
-        """Continue from what another server, or an earlier process, has stored."""
+        """Adopt the delivery record that another server, or an earlier process, has stored."""
         if stored.mod_revision <= self._stored_revision:
             return
         is_first, self._stored_revision = not self._stored_revision, stored.mod_revision
@@ -98,7 +105,10 @@ class Outbox:
             await wait(self.wake, await self._step())
 
     async def _step(self) -> float | None:
-        """Do what is due. Return the seconds until more may be due; None if nothing waits."""
+        """Send any notification that is due.
+
+        Return the seconds until the next one may be due, or None if nothing is queued.
+        """
         found = (self._waiting(event) for event in self._link.outlook.unstored)
         own = [one for one in found if one is not None and not one.notified]
         due = self._record_at + self._record.pause_s if own else self._due()
@@ -113,7 +123,10 @@ class Outbox:
         return None if left == math.inf else left
 
     def _due(self) -> float:
-        """Return when this server sends the queue; never before it has seen the stored record."""
+        """Return the time at which this server should send the queued events.
+
+        It does not send them before it has read the stored delivery record.
+        """
         if not self._stored_revision or self._newest <= self._record.through:
             return math.inf
         ready = self._record_at + CATCH_UP_S
@@ -161,7 +174,7 @@ class Outbox:
         self._note(record.model_copy(update={"through": through, "told": found.told}))
 
     async def _send(self, notice: Notice) -> deferred.Mails:
-        """Return the mails that are deferred afterwards."""
+        """Send the notification, and return the mails that must be retried later."""
         try:
             await send(self.spec, notice)
         except PartlySent as error:  # another try of the whole would flood those who got it

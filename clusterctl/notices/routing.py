@@ -60,7 +60,10 @@ def server_of(event: EventRecord) -> str:
 
 
 def _severity(event: EventRecord) -> Severity:
-    """Return the event's severity, raised for a stuck group and for a takeover."""
+    """Return the event's severity.
+
+    A stuck group or a takeover gets a higher severity than usual.
+    """
     if event.name == "group_judged" and event.fields.get("phase") in (Phase.BLOCKED, Phase.FAILED):
         return Severity.ERROR
     orderly = (Proof.RELEASED, Proof.NEVER_OWNED)
@@ -70,7 +73,10 @@ def _severity(event: EventRecord) -> Severity:
 
 
 def scope_of(item: Item) -> str:
-    """Return the scope of a problem. A monitor that is healthy on n2 may still fail on n1."""
+    """Return the key that identifies a problem's subject, including the server if relevant.
+
+    For example, a monitor that is healthy on n2 may still fail on n1.
+    """
     if item.event.name.startswith("fence_test_"):  # each server tests each level by itself
         return f"{item.subject}@{item.event.server}/{item.event.fields.get('level')}"
     if item.event.name.startswith("heartbeat_path_"):
@@ -80,7 +86,7 @@ def scope_of(item: Item) -> str:
 
 
 def fingerprint(item: Item) -> str:
-    """Return `SCOPE NAME DIGEST`, which is equal for events that say the same."""
+    """Return a key of the form `SCOPE NAME DIGEST`, which is the same for duplicate events."""
     is_retried = item.event.name in _RETRIED
     distinct = (name for name in _DISTINCT if not (is_retried and name == "epoch"))
     details = repr([server_of(item.event), *map(item.event.fields.get, distinct)])

@@ -1,4 +1,4 @@
-"""Follows the specs and the events, runs an outbox for each Notifier, and answers `notify`."""
+"""Watches the specs and events, runs an outbox for each Notifier, and serves `notify`."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -64,7 +64,7 @@ class NoticeService:
             self._running[name] = tasks.create_task(outbox.run())
 
     async def _beginning(self, name: str) -> tuple[int, KeyValue | None]:
-        """Return the store's revision of the last apply, and the Notifier's record."""
+        """Return the store revision of the last apply, and the Notifier's delivery record."""
         store, keys = self._connection.store, self._connection.keys
         with suppress(StoreError):
             head = await store.get(keys.head)

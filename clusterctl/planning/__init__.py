@@ -1,5 +1,5 @@
 """Plans a change of the specs, applies it, and tracks its rollout.
 
-Nothing here prints or asks, and nothing imports a command, so every front end can use it; the
-command line does so in `clusterctl.cli.apply_dialog`. Begin with `plan.py`, then read `apply.py`.
+Nothing here prints, prompts or imports a command, so every front end can use this package. The
+command line uses it in `clusterctl.cli.apply_dialog`. Begin with `plan.py`, then read `apply.py`.
 """

@@ -30,8 +30,9 @@ async def apply_plan(
 ) -> int:
     """Apply the plan and return the revision that is then current.
 
-    Raises the plan's refusal, or `Conflict` if somebody applied since it was made; then nothing has
-    happened. A `Failure` after the first stop names what was stopped.
+    Raises the plan's refusal if it has one, or `Conflict` if the specs have changed since the plan
+    was made. In both cases nothing was done. A `Failure` after the first stop names the objects
+    that were stopped.
     """
     if plan.refusal is not None:
         raise plan.refusal
@@ -64,7 +65,7 @@ def refuse_unconfirmed(
 async def stop_first(
     connection: Connection, plan: Plan, stop_timeout_s: float = DEFAULT_WAIT_S
 ) -> list[str]:
-    """Stop what the plan removes or moves, and return its names."""
+    """Stop the running objects that the plan removes or moves, and return their names."""
     head = await connection.repository.head()
     if head is None or head.revision != plan.revision:
         raise Conflict("somebody applied a change since the plan was made")
@@ -78,7 +79,7 @@ async def stop_first(
 
 
 async def _stop(connection: Connection, plan: Plan, asked: list[str], timeout_s: float) -> None:
-    """Request all stops at once, so that the coordinator orders groups that wait for each other."""
+    """Request all stops at once, so that the coordinator can stop dependent groups in order."""
     operations = []
     for target in map(short, plan.stops):
         asked.append(target)

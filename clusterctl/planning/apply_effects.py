@@ -1,4 +1,4 @@
-"""Predicts an apply's effect on groups: the forecast of `diff`, and what stays down."""
+"""Predicts how an apply affects the groups, and which groups stay down afterwards."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -16,8 +16,10 @@ from specs.spec_set import ObjectRef
 
 
 def forecast(proposal: Proposal, records: StoredRecords, wall: float) -> tuple[Impact, ...]:
-    """Return the expected impacts. There are none before the first apply, or for a set without a
-    Cluster."""
+    """Return the expected impacts of the change on the groups.
+
+    The result is empty before the first apply, and for specs without a Cluster.
+    """
     old, new = specs_of(proposal.old, 0), specs_of(proposal.new, 0)
     if old is None or new is None or not proposal.changes:
         return ()
@@ -34,9 +36,10 @@ def forecast(proposal: Proposal, records: StoredRecords, wall: float) -> tuple[I
 def what_stays_down(
     given: Iterable[ObjectRef], proposal: Proposal, records: StoredRecords
 ) -> tuple[str, ...]:
-    """Return a line for each group of these objects that this apply does not bring back, with
-    the reason. A failed group starts afresh when it changes; a group that an operator stopped
-    does not."""
+    """Return a line, with the reason, for each given group that stays down after this apply.
+
+    A failed group is started again when its spec changes. A group that an operator stopped is not.
+    """
     found = []
     old, new = specs_of(proposal.old, 0), specs_of(proposal.new, 0)
     for name in sorted({group for ref in given if (group := _group_of(ref, proposal))}):

@@ -51,8 +51,11 @@ class Proposal:
 
     @property
     def leaving(self) -> frozenset[ObjectRef]:
-        """Return the objects being removed, and the resources changing groups: their new group
-        could start them elsewhere before the old one has stopped them."""
+        """Return the objects that are removed, and the resources that move to another group.
+
+        Such a resource is included because its new group could start it elsewhere before its old
+        group has stopped it.
+        """
         moved = {
             ObjectRef("Resource", name)
             for name, resource in self.old.resources.items()
@@ -63,7 +66,7 @@ class Proposal:
 
     @property
     def files(self) -> dict[str, Mapping[str, str]]:
-        """Map each written object to the files that it names: name -> content."""
+        """Map each written object to the files that its spec refers to, as {file name: content}."""
         return {str(ref): o.files for ref, o in self.new.objects.items() if str(ref) in self.texts}
 
     @property
@@ -82,7 +85,7 @@ class Proposal:
         return timing_sums(self.new.cluster.spec.timing.resolved(), longest)
 
     def affects(self, resource: str) -> bool:
-        """Return whether a resource of the new specs is written, or may get another server."""
+        """Return whether the change writes this resource, or lets it run on another server."""
         group = self.new.resources[resource].spec.group
         if f"Resource/{resource}" in self.texts or group not in self.old.groups:
             return True
@@ -98,8 +101,11 @@ class Proposal:
 
 
 def missing_in(given: SpecSet, stored: StoredSet, sources: Collection[str]) -> list[ObjectRef]:
-    """Return the objects of these sources that the files lack. The Cluster and the Servers come
-    from the installation, so they are expected only in files that have one of them."""
+    """Return the stored objects of these sources that are missing from the given files.
+
+    The Cluster and the Servers are created at installation. They count as missing only if the files
+    contain at least one Cluster or Server.
+    """
     installed = ("Cluster", "Server")
     has_site = any(ref.kind in installed for ref in given.objects)
     own = (ObjectRef.parse(name) for name, item in stored.objects.items() if item.source in sources)
@@ -123,9 +129,11 @@ def guard_removals(
     at_most_half: bool = False,
     stopping: bool = False,
 ) -> None:
-    """Raise `Failure` (5) if an object that would be removed, or would leave its group, is still
-    running. With `at_most_half`, also refuse to remove more than half of all objects at once.
-    `stopping` means that the caller stops everything in `stops_needed` first."""
+    """Raise `Failure` (5) if an object that would be removed, or leave its group, is still running.
+
+    With `at_most_half`, also refuse to remove more than half of all objects at once. `stopping`
+    means that the caller first stops everything in `stops_needed`.
+    """
     refusals: list[tuple[str, str]] = []
     for ref in sorted(proposal.leaving):
         refusal = _still_used(ref, proposal, records)
@@ -151,7 +159,7 @@ def guard_half(
 
 
 def stops_needed(proposal: Proposal, records: StoredRecords) -> tuple[ObjectRef, ...]:
-    """Return the groups, and the resources of other groups, that must stop before the change."""
+    """Return the groups and the individual resources that must stop before the change."""
     leaving = sorted(ref for ref in proposal.leaving if ref.kind in _STOPPABLE)
     used = [ref for ref in leaving if _still_used(ref, proposal, records)]
     groups = {ref.name for ref in used if ref.kind == "Group"}
@@ -163,8 +171,10 @@ def stops_needed(proposal: Proposal, records: StoredRecords) -> tuple[ObjectRef,
 
 
 def refuse_running_group(ref: ObjectRef, records: StoredRecords) -> None:
-    """Raise `Failure` if this is a group that runs. That matters more than which objects refer to
-    it, so it is checked first."""
+    """Raise `Failure` if the object is a running group.
+
+    This is checked before references to the group, because it is the more important error.
+    """
     running = _running_group(ref, records)
     if running is not None:
         raise Failure(f"refused: {running[0]}", ExitCode.REFUSED, running[1])
@@ -182,7 +192,10 @@ def _running_group(ref: ObjectRef, records: StoredRecords) -> tuple[str, str] | 
 def _still_used(
     ref: ObjectRef, proposal: Proposal, records: StoredRecords
 ) -> tuple[str, str] | None:
-    """Return (sentence, next command) while the object is in use on a server; otherwise None."""
+    """Return (message, suggested command) if the object is still in use on a server.
+
+    Otherwise return None.
+    """
     if ref.kind == "Group":
         return _running_group(ref, records)
     if ref.kind == "Server":
@@ -214,7 +227,10 @@ def _resource_used(
 
 
 def change_lines(changes: Sequence[ObjectChange]) -> list[tuple[str, str]]:
-    """Return (mark, text) for each line: `+`, `-` or `~` and the object, then its fields."""
+    """Return the lines of a diff as (mark, text).
+
+    Each object has a line marked `+`, `-` or `~`, followed by lines for its fields.
+    """
     lines = []
     for change in changes:
         mark = MARKS[change.kind]

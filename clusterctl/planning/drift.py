@@ -11,7 +11,10 @@ from specs.spec_set import SpecSet
 def drift_from_files(
     files: str, given: SpecSet, specs: SpecSet, stored: StoredSet, source: str | None
 ) -> SpecDrift:
-    """Compare files with the stored specs. Only objects of their source can be missing in them."""
+    """Return the differences between spec files and the stored specs.
+
+    A stored object counts as missing from the files only if it belongs to `source`.
+    """
     owners = {ref: stored.objects[str(ref)].source for ref in specs.objects}
     sources = {source} if source else {owners[ref] for ref in given.objects if ref in owners}
     gone = missing_in(given, stored, sources)

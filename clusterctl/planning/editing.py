@@ -66,7 +66,10 @@ async def plan_edit(
     *,
     stop: bool = False,
 ) -> Plan:
-    """Plan to replace the object that was read as `base`. Raises `EditConflict`."""
+    """Plan to replace an object with its edited version.
+
+    Raises `EditConflict` if the stored object has changed since it was read as `base`.
+    """
     mine, stored = _the_object(given, ref), await connection.repository.read()
     if stored.objects.get(str(ref)) != base:
         raise EditConflict(ref, base, stored, mine)
@@ -74,7 +77,10 @@ async def plan_edit(
 
 
 def stored_object(stored: StoredSet, ref: Ref) -> StoredObject:
-    """Return the object. Raises `Failure` (2) with the nearest name."""
+    """Return the stored object.
+
+    If it does not exist, raise `Failure` (2) suggesting a similar name.
+    """
     if str(ref) not in stored.objects:
         raise no_such(ref, refs_of(stored.objects))
     return stored.objects[str(ref)]

@@ -45,7 +45,10 @@ class Edit(BaseModel, frozen=True, defer_build=True):
         return now not in (self.old, self.new)
 
     def merged_with(self, theirs: Content | None) -> Content | None:
-        """Return the object with both changes, or None if they touch the same lines."""
+        """Merge this edit with another user's version, and return the result.
+
+        Return None if they conflict.
+        """
         if not (self.old and self.new and theirs):
             return None
         old, mine, other = map(_parts, (self.old, self.new, theirs))

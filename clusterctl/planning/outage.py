@@ -1,7 +1,7 @@
-"""Estimates an outage from a cluster's earlier stops and starts, and measures one that happened.
+"""Estimates outages from earlier stop and start times, and measures actual outages.
 
 An outage lasts from the beginning of the first stop to the end of the last start, as the agents
-report them. Clients are not asked.
+report them. It is not measured from a client's side.
 """
 
 from collections import defaultdict
@@ -28,7 +28,7 @@ _Durations = Mapping[tuple[str, str], Sequence[float]]
 
 @dataclass(frozen=True, slots=True)
 class Estimate:
-    """An expected outage, and how many starts and stops of each resource it rests on."""
+    """An expected outage, with the number of measured starts and stops that it is based on."""
 
     about_ms: float
     slowest_ms: float
@@ -37,7 +37,7 @@ class Estimate:
 
 
 async def read_estimates(connection: Connection, plan: Plan) -> dict[Impact, Estimate]:
-    """Estimate each effect that stops something and starts it again, if that was ever measured."""
+    """Return the estimated outage for each restart or move in the plan that has measurements."""
     outages = [effect for effect in plan.effects if effect.stops_on and effect.starts_on]
     events: list[EventRecord] = []
     if outages:
@@ -86,7 +86,10 @@ def _estimate(effect: Impact, plan: Plan, durations: _Durations) -> Estimate | N
 def measured_ms(
     events: Sequence[EventRecord], names: Collection[str], records: StoredRecords
 ) -> float | None:
-    """Return how long these resources were down; None unless each stop has its start."""
+    """Return how many milliseconds these resources were down, according to the events.
+
+    Return None if a stopped resource has not started again, or if nothing was recorded.
+    """
     own = [event for event in events if event.fields.get("resource") in names]
     stops, starts = ([e for e in own if e.name == name] for name in (STOPPED, STARTED))
     down, up = ({event.fields["resource"] for event in some} for some in (stops, starts))

@@ -104,7 +104,7 @@ class Plan:
 
     @property
     def consequences(self) -> tuple[str, ...]:
-        """Return the lines after the effects: what needs confirmation, and what stays down."""
+        """Return the plan's last lines, which say what needs confirmation or stays down."""
         return (*(hold.text for hold in self.holds if hold.code != STAYS_DOWN), *self.stays_down)
 
     @property
@@ -114,7 +114,7 @@ class Plan:
 
     @property
     def not_in_files(self) -> list[ObjectRef]:
-        """Return the objects of this source that only pruning would remove."""
+        """Return this source's objects that are missing from the files but are not pruned."""
         request = self.request
         if request.prune:
             return []
@@ -149,7 +149,10 @@ async def admitted_plan(
     types: TypeCatalogue,
     entrance: Entrance,
 ) -> Plan:
-    """Check a proposal against the cluster. Every plan is made here. Raises `SpecErrors`."""
+    """Check a proposal against the cluster, and return its plan. Raises `SpecErrors`.
+
+    Every plan is created by this function.
+    """
     records = await read_run(connection)
     admission = await admit(connection, proposal, records, types, entrance, stop=request.stop)
     proposal = replace(proposal, warnings=proposal.warnings + admission.warnings)
@@ -165,7 +168,8 @@ async def plan_removal(
 ) -> Plan:
     """Plan to remove objects; with `cascade`, also the resources and monitors that belong to them.
 
-    Raises `Failure` (5) while other objects need them, and (4) if their sources differ.
+    Raises `Failure` (5) if other objects still need them, and `Failure` (4) if they belong to
+    different sources.
     """
     head, stored = await read_stored_specs(connection)
     records = await read_run(connection)
@@ -228,7 +232,7 @@ def interruptions(effects: Sequence[Impact]) -> set[tuple[str, ...]]:
 
 
 def require_agreed(plan: Plan, agreed: Collection[tuple[str, ...]]) -> None:
-    """Raise `Failure` (4) if the plan interrupts anything but the `interruptions` agreed to."""
+    """Raise `Failure` (4) if the plan would cause an interruption that is not in `agreed`."""
     known = set(agreed)
     for effect in plan.effects:
         if not interruptions([effect]) <= known:

@@ -51,7 +51,11 @@ async def store_position(connection: Connection) -> int:
 
 
 class Rollout:
-    """One applied plan. `revision` is what the apply returned, `since` a `store_position`."""
+    """Tracks the rollout of one applied plan.
+
+    `revision` is the spec revision that the apply stored. `since` is the store's revision before
+    the apply (`store_position`).
+    """
 
     def __init__(self, plan: Plan, revision: int, since: int) -> None:
         self._plan, self._revision, self._since = plan, revision, since
@@ -66,7 +70,10 @@ class Rollout:
     async def follow(
         self, connection: Connection, on_step: Callable[[EventRecord], None], timeout_s: float
     ) -> list[Outcome]:
-        """Report each stop and start, and return the outcomes, at the latest after `timeout_s`."""
+        """Report each stop and start to `on_step`, and return the outcomes of the rollout.
+
+        After `timeout_s`, return the outcomes so far.
+        """
         async with asyncio.TaskGroup() as tasks:
             watches = (
                 tasks.create_task(self._watch_records(connection)),
@@ -168,9 +175,10 @@ class Rollout:
         return Result.FAILED if report.retries else Result.DONE
 
     def _in_place(self, effect: Impact, report: GroupStatus) -> Result:
-        """Evaluate the rollout of single resources.
+        """Return the rollout progress of a change that affects only some resources of a group.
 
-        An owner reports the new revision before it has acted on it.
+        The revision in the owner's report is not enough, because the owner reports a new revision
+        before acting on it.
         """
         before = self._plan.records.group_status.get((report.server, report.group), report)
         if any(r.resource in effect.resources and r not in before.retries for r in report.retries):

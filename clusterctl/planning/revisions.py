@@ -21,7 +21,7 @@ def changes_between(
 
 
 async def changed_objects(connection: Connection) -> dict[int, dict[str, ChangeKind]]:
-    """Return the objects that each revision touched, unless its parent is no longer kept."""
+    """Return the changed objects of each revision whose previous revision is still stored."""
     store, keys, timeout_s = connection.store, connection.keys, connection.settings.timeout_s
     listed = await store.list(keys.revisions, timeout_s=timeout_s)
     revisions = [Revision.from_bytes(item.value) for item in listed.items]

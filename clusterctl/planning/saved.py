@@ -1,6 +1,7 @@
 """Saves a plan to a file, and rebuilds it from that file unless it is stale.
 
-The file has the objects and their scripts, so it is applied without the files that it came from.
+The file contains the objects and their scripts, so applying it does not need the original spec
+files.
 """
 
 import json
@@ -26,8 +27,8 @@ MAX_PLAN_BYTES = 64 * 2**20
 class SavedPlan(Model):
     """A plan as saved in a file.
 
-    `base` is a digest of the specs at `revision`, because a restored store reuses revision numbers.
-    `checksum` detects damage and manual edits; it is not a signature.
+    `base` is a digest of the specs at `revision`. It is needed because a restored store reuses
+    revision numbers. `checksum` detects damage and manual edits; it is not a signature.
     """
 
     format: Literal["clusterctl-plan/1"] = "clusterctl-plan/1"
@@ -99,7 +100,8 @@ def refuse_plans(paths: Iterable[str]) -> None:
 async def plan_again(connection: Connection, saved: SavedPlan, types: TypeCatalogue) -> Plan:
     """Return the saved plan, checked against the cluster as it is now.
 
-    Raises `Failure` (4) if the specs have changed, or if it would interrupt something else now.
+    Raises `Failure` (4) if the specs have changed, or if the plan would now cause other
+    interruptions than when it was saved.
     """
     if saved.cluster != connection.settings.cluster:
         raise stale(f"it is for cluster {saved.cluster}, not for {connection.settings.cluster}")

@@ -11,9 +11,9 @@ _WIDTH = 88
 
 
 def explained_agent(agent: str, metadata: AgentMetadata, below: str = "") -> str:
-    """Return the documentation of an agent, or of one of its parameters.
+    """Return the documentation of an OCF agent, or of one of its parameters.
 
-    Raises `UnknownTopic` with the nearest parameter.
+    For an unknown parameter, raise `UnknownTopic` suggesting a similar name.
     """
     topic, name = f"resource/ocf:{agent}", below.removeprefix("spec.").removeprefix("parameters.")
     if not name:

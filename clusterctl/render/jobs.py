@@ -11,7 +11,10 @@ _OUTPUT_WIDTH = 60
 
 
 def job_lines(records: StoredRecords, wall: float, style: Style) -> list[str]:
-    """Return an empty line and the table; nothing in a cluster without jobs."""
+    """Return the lines of the job table, preceded by an empty line.
+
+    No lines if there are no jobs.
+    """
     rows = []
     for name, job in sorted(records.jobs.items()):
         due = f"in {age(job.next_wall - wall)}" if job.next_wall > wall else "due"

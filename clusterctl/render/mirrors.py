@@ -1,4 +1,4 @@
-"""Prints mirrored disks: one row for each, or everything about one."""
+"""Prints a table of mirrored disks, or the details of one mirrored disk."""
 
 from clusterctl.render.progress import amount, line
 from clusterctl.text.style import Style

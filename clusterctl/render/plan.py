@@ -78,7 +78,7 @@ def remarks(plan: Plan) -> Iterator[str]:
 
 
 def apply_command(paths: Sequence[str], request: Request, revision: int) -> str:
-    """Return the command that applies these files unless somebody else applies first."""
+    """Return an `apply` command for these files that fails if the specs change meanwhile."""
     words = [word for path in paths for word in ("-f", path)]
     words += ["--source", request.source] if request.source != "cli" else []
     flags = {"--prune": request.prune, "--stop": request.stop, "--force-conflicts": request.force}

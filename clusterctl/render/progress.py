@@ -1,6 +1,6 @@
 """Prints progress as one line: bar, percent, amount, rate, time left.
 
-A terminal shows one line that is redrawn. Elsewhere a new line follows after each tenth.
+On a terminal, the line is redrawn in place. Otherwise a new line is printed after every 10 %.
 """
 
 import sys

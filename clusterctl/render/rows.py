@@ -60,7 +60,7 @@ def row(cluster: ClusterState, ref: Ref, style: Style, *, wide: bool) -> Row:
 
 
 def document(cluster: ClusterState, ref: Ref) -> dict[str, Any]:
-    """Return the object as `-o json` promises it: apiVersion, kind, metadata, spec, status."""
+    """Return the object's `-o json` document: apiVersion, kind, metadata, spec and status."""
     if ref.kind == "Operation":
         return _operation_document(cluster, ref.name)
     status = _STATUS[ref.kind](cluster, ref.name)

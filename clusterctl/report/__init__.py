@@ -1,5 +1,5 @@
-"""The archive for support that `clusterctl report` writes.
+"""Builds the support archive that `clusterctl report` writes.
 
-`collect` gathers what the store and the servers have, `redact` takes the secrets out, and `archive`
-writes the rest. This folder may import `reconciler` and the rest of `clusterctl`.
+`collect` gathers data from the store and the servers, `redact` removes the secrets, and `archive`
+packs the result. This package may import `reconciler` and the rest of `clusterctl`.
 """

@@ -73,7 +73,10 @@ def new_material(cluster: str, since: float, until: float) -> Material:
 
 
 async def collect_from(connection: Connection, found: Material) -> None:
-    """Add what the store and the servers have. Raises `StoreError` if the store cannot be read."""
+    """Add the data from the store and the servers to the report `found`.
+
+    Raises `StoreError` if the store cannot be read.
+    """
     cluster = await read_cluster_state(connection)
     await _specs(connection, cluster, found)
     with found.trying("the state"):
@@ -82,7 +85,11 @@ async def collect_from(connection: Connection, found: Material) -> None:
 
 
 async def collect(cli: CliContext, since: float, until: float) -> Material:
-    """Raises `StoreError` only if the store fails and this is no server of the cluster either."""
+    """Collect and return the content of a support report.
+
+    Raises `StoreError` only if the store is unavailable and this machine is not a server of the
+    cluster.
+    """
     found = new_material(cli.settings().cluster, since, until)
     try:
         async with connected(cli) as connection:
@@ -111,7 +118,7 @@ async def _state(connection: Connection, cluster: ClusterState, found: Material)
 
 
 async def _specs(connection: Connection, cluster: ClusterState, found: Material) -> None:
-    """Take the current specs, and what differed in the revisions that were in force at the time."""
+    """Add the current specs to the report, and the spec changes of the report's period."""
     current = cluster.stored.objects
     found.documents["specs/current.json"] = {ref: _data(one) for ref, one in current.items()}
     with found.trying("earlier specs"):
@@ -172,7 +179,10 @@ async def _servers(connection: Connection, cluster: ClusterState, found: Materia
 
 
 async def _this_server(found: Material) -> bool:
-    """Read this server's own files. Return False if it is no server of the cluster."""
+    """Add this server's local files to the report.
+
+    Return False if it is not a server of the cluster.
+    """
     try:
         config = load_config(DEFAULT_CONFIG)
     except SpecErrors:

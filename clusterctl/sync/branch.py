@@ -20,7 +20,10 @@ _LINK = "120000"
 
 
 def checked_url(url: str) -> str:
-    """Return the address as git needs it from any directory. Raises `ValueError`."""
+    """Validate a repository URL, and return it in a form that works from any working directory.
+
+    Raises `ValueError`.
+    """
     if ":" not in url.partition("/")[0]:
         return str(Path(url).absolute())
     parts = urlsplit(url)
@@ -38,9 +41,10 @@ def checked_url(url: str) -> str:
 
 
 class Branch:
-    """The directory `path` of a branch; without `branch`, of the repository's default branch.
+    """A sync source that reads the directory `path` of a git branch.
 
-    `scratch` is a directory of our own, for the copy of the repository.
+    Without `branch`, the repository's default branch is used. `scratch` is a private directory for
+    the local copy of the repository.
     """
 
     def __init__(

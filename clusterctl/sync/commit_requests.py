@@ -1,6 +1,6 @@
-"""Hands edits from a console to a syncer, which has the repository and git's credentials.
+"""Sends edits from the console to a syncer, which has the repository and the git credentials.
 
-A request lies in the store for as long as its sender waits, and the answer takes its place.
+A request stays in the store while its sender waits. The response replaces it under the same key.
 """
 
 import asyncio

@@ -1,7 +1,7 @@
-"""Makes a commit out of edits, in the repository that a syncer follows.
+"""Commits edits to the repository from which a syncer reads the specs.
 
-The work is done in a clone. The repository itself only sees a push or a fast-forward, so it gets
-the whole commit or nothing, and git refuses to overwrite what somebody else did meanwhile.
+The commit is prepared in a clone, and then pushed or fast-forwarded. So the repository gets the
+whole commit or nothing, and git refuses to overwrite concurrent changes.
 """
 
 import asyncio
@@ -26,19 +26,24 @@ _NO_FILES = "E0009"
 
 
 class NotCommitted(Exception):
-    """The edits do not fit the files. The text says why."""
+    """The edits cannot be applied to the files. The message says why."""
 
 
 @dataclass(frozen=True)
 class Repository:
-    """The directory `path` of a branch; without `url`, a directory in a checkout."""
+    """The place to commit to: the directory `path` of a branch.
+
+    Without `url`, it is a directory in a local checkout.
+    """
 
     path: Path
     url: str = ""
     branch: str | None = None
 
     async def commit(self, edits: Edits, author: str, message: str, types: TypeCatalogue) -> str:
-        """Return the commit that has the edits. If the newest one has them, no other is made.
+        """Commit the edits, and return the commit id.
+
+        If the newest commit already contains the edits, return its id instead.
 
         Raises `NotCommitted`, `GitError`, `SpecError` and `OSError`.
         """
@@ -121,7 +126,10 @@ def edit_folder(directory: Path, edits: Edits, types: TypeCatalogue) -> None:
 
 
 def _stage(path: Path, data: bytes, cleanup: ExitStack) -> Path:
-    """Write a hidden file beside `path`, with the mode and, if permitted, the owner of that."""
+    """Write the data to a hidden file next to `path`, and return the new file's path.
+
+    The new file gets the mode of `path` and, if permitted, its owner.
+    """
     staged = path.with_name(f".{path.name}.{os.urandom(4).hex()}")
     found = path.stat() if path.exists() else None
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -214,7 +222,7 @@ def _spliced(text: str, old: str, new: str) -> str:
 
 
 def _file_for(ref: ObjectRef, before: SpecSet, wanted: SpecSet) -> str:
-    """Return the file for a new object: that of its group, if it has one."""
+    """Return the file in which to save a new object: its group's file, or else a new file."""
     if ref.kind == "Monitor" and "/" in (target := wanted.monitors[ref.name].spec.target):
         ref = ObjectRef.parse(target.capitalize())
     if ref.kind == "Resource" and ref.name in wanted.resources:

@@ -74,7 +74,10 @@ async def synced_specs(connection: Connection, status: SyncStatus, stored: Store
 
 
 def put(key: str, record: Record, **changes: Any) -> Put:
-    """Return the write of the changed record, with the nonce that lets it guard a transaction."""
+    """Return the store operation that writes the changed record.
+
+    The record gets a new nonce, so that it can serve as the guard of a transaction.
+    """
     return Put(key, record.model_copy(update={**changes, "nonce": secrets.token_hex(8)}).to_bytes())
 
 
@@ -93,9 +96,10 @@ def _control_write(connection: Connection, seen: SyncRecords, **changes: Any) ->
 async def change_control(
     connection: Connection, changes: Callable[[SyncControl], dict[str, Any]]
 ) -> SyncControl:
-    """Change fields of the control record, and return it as it was before.
+    """Change fields of the sync control record, and return the previous record.
 
-    Each apply of a syncer compares this record, so none that was planned earlier can follow.
+    Every apply by a syncer checks this record, so an apply that was planned before the change
+    fails.
     """
 
     async def attempt() -> SyncControl:
@@ -195,7 +199,10 @@ async def _hand_over(
     message: str,
     write: Transaction,
 ) -> None:
-    """Reassign objects, unchanged, to the source of a plain `apply`, atomically with `write`."""
+    """Transfer the objects from sync to the source of a plain `apply`, without changing them.
+
+    `write` is committed in the same transaction.
+    """
     items = {ref: stored.objects[ref] for ref in refs if stored.objects[ref].source != BY_HAND}
     if not items:
         await commit(connection, write)

@@ -59,9 +59,10 @@ async def _end(process: asyncio.subprocess.Process) -> None:
 
 
 def _reason(errors: str) -> str:
-    """Return git's first fatal line, and the line before it, where ssh and servers say why.
+    """Extract the reason from git's error output: the first fatal line and the line before it.
 
-    For a checkout of another user, git's remedy comes after it.
+    The preceding line has the message from ssh or the remote server. If the checkout belongs to
+    another user, git's advice is appended.
     """
     lines = [line.strip() for line in errors.splitlines() if line.strip()]
     end = next((n for n, line in enumerate(lines, 1) if line.startswith("fatal: ")), len(lines))
@@ -72,12 +73,12 @@ def _reason(errors: str) -> str:
 
 
 def without_credentials(text: str) -> str:
-    """Remove the user from web addresses, because some services take a token as the user."""
+    """Remove user names from the URLs in a text, because a user name may be a token."""
     return re.sub(r"(https?://)[^/\s]*@", r"\1", text)
 
 
 async def commit_of(directory: Path, name: str) -> Commit | None:
-    """Return the commit of this name; None in a repository that has none yet."""
+    """Return the commit that `name` refers to; None if the repository has no commits yet."""
     shape = "--format=%H%x00%an <%ae>%x00%s"
     options = ("-1", "--ignore-missing", "--no-show-signature", shape)
     found = (await git(directory, "log", *options, name, "--")).strip()

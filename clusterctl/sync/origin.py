@@ -24,10 +24,10 @@ class Stalled(Exception):
 
 @dataclass(frozen=True)
 class Reading:
-    """The files at one moment: specs, and scripts that they name, by their path in the folder.
+    """A snapshot of the spec files and their scripts, by path in the folder.
 
-    `specs` is None if there are `errors`. `uncommitted` are the paths whose content, or absence, no
-    commit vouches for.
+    `specs` is None if there are `errors`. `uncommitted` lists the paths that were added, changed or
+    deleted without a commit.
     """
 
     files: Mapping[str, bytes]
@@ -63,7 +63,10 @@ class Origin(Protocol):
     async def descends(self, commit: Commit, ancestor: Commit) -> bool: ...
 
     async def watch(self, changed: Callable[[], None]) -> None:
-        """Report changes for as long as possible. The syncer also polls at intervals."""
+        """Call `changed` whenever the files may have changed, for as long as they can be watched.
+
+        The syncer also polls at intervals.
+        """
         ...
 
 

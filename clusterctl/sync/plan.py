@@ -20,7 +20,10 @@ _MAX_NAMES = 5
 
 @dataclass(frozen=True)
 class Policy:
-    """The options of `clusterctl sync`. `source` owns the objects of the files: the inventory."""
+    """The options of `clusterctl sync`.
+
+    `source` is the source name under which the synced objects are stored.
+    """
 
     source: str = "sync"
     max_removal_percent: int = 25
@@ -33,10 +36,10 @@ class Policy:
 
 @dataclass(frozen=True)
 class Situation:
-    """All that a plan depends on.
+    """The inputs of a sync plan.
 
-    `synced` are the specs at the `baseline`. `descends` means that the commit of the files has the
-    commit of the baseline in its history.
+    `baseline` records the last sync, and `synced` are the specs at that time. `descends` means that
+    the baseline's commit is an ancestor of the files' commit.
     """
 
     origin: str
@@ -52,10 +55,10 @@ class Situation:
 
 @dataclass(frozen=True)
 class Plan:
-    """The changes to apply.
+    """The changes that a sync would apply.
 
-    If there are `doubts`, an operator must first confirm `question`, which identifies exactly this
-    change. `differences` include the objects under an override.
+    If there are `doubts`, an operator must confirm the plan first. `question` identifies exactly
+    this change for that confirmation. `differences` also includes the objects that are overridden.
     """
 
     proposal: Proposal
@@ -65,7 +68,7 @@ class Plan:
 
 
 def may_lead(me: str, status: SyncStatus | None, syncers: Mapping[str, Syncer]) -> bool:
-    """Return whether this syncer is elected, or may take the place of the one that was."""
+    """Return whether this syncer is elected, or may replace the previously elected syncer."""
     if me not in syncers:
         return False
     if status is None or status.syncer == me or status.syncer not in syncers:
@@ -107,10 +110,11 @@ def make_plan(now: Situation, policy: Policy, types: TypeCatalogue) -> Plan:
 
 
 def with_stops(plan: Plan, change: ApplyPlan, policy: Policy) -> Plan:
-    """Add the change's effects on running objects to the plan.
+    """Return the plan with the change's effects on running objects added.
 
-    Removing a running object always needs confirmation, and one given while it was stopped does not
-    count. The same applies to whatever the admission rules hold.
+    Removing a running object always needs confirmation. A confirmation given while the object was
+    stopped does not count. The same applies to consequences for which the admission rules require
+    confirmation.
     """
     if change.stops:
         doubt = f"the files remove running objects; confirming stops them: {_names(change.stops)}"
@@ -127,7 +131,7 @@ def with_stops(plan: Plan, change: ApplyPlan, policy: Policy) -> Plan:
 
 
 def _other_history(now: Situation) -> Iterator[str]:
-    """Require confirmation for files not known to be newer than those applied last."""
+    """Yield a reason to ask for confirmation if the files may be older than those applied last."""
     last, commit = now.baseline, now.reading.commit
     if last is None or last.digest == now.reading.digest:
         return
@@ -146,10 +150,10 @@ def _is_next_commit(now: Situation, last: Baseline) -> bool:
 
 
 def _cut_short(now: Situation, proposal: Proposal) -> Iterator[str]:
-    """Require confirmation for saved files that are valid, but look truncated.
+    """Yield a reason to ask for confirmation for each saved file that is valid but looks truncated.
 
-    Some editors never end the last line. So that counts only in a file that used to end it, or
-    when objects are missing.
+    Some editors never write a final newline. So a missing newline counts only if the file had one
+    before, or if objects are missing.
     """
     if now.baseline is None:
         return
@@ -170,7 +174,7 @@ def _cut_short(now: Situation, proposal: Proposal) -> Iterator[str]:
 
 
 def _broken_off(now: Situation, proposal: Proposal) -> Iterator[str]:
-    """Require confirmation for an object that looks truncated while other objects are missing."""
+    """Yield a reason for confirmation if an object looks truncated and others are missing."""
     for change in proposal.changes if proposal.removed else ():
         if change.kind == "changed":
             old, new = proposal.old.objects[change.ref], proposal.new.objects[change.ref]
@@ -189,9 +193,9 @@ def _removes_much(proposal: Proposal, inventory: int, policy: Policy) -> Iterato
 
 
 def _overwrites(now: Situation, proposal: Proposal, policy: Policy) -> Iterator[str]:
-    """Require confirmation to overwrite what somebody else has applied.
+    """Yield a reason to ask for confirmation if the files would overwrite somebody else's change.
 
-    The end of an override is expected, and needs none.
+    Reverting an override that has ended needs no confirmation.
     """
     foreign, by_hand = [], []
     for change in proposal.changes:

@@ -1,9 +1,11 @@
-"""Runs one syncer: it reads the files, and applies them while it is the elected one.
+"""Runs one syncer, which reads the spec files and applies them while it is the elected syncer.
 
-The status record names the elected syncer. Every write compares that record, the control record and
-the syncer's own leased key, and an apply writes the status in the transaction that moves the head.
-So a syncer that was replaced or suspended applies nothing, however late it wakes up, and its
-successor always knows which files were applied last.
+The status record names the elected syncer. Every write is conditional on that record, the control
+record and the syncer's own leased key. So a syncer that was replaced or suspended cannot apply
+anything, even after a long stall.
+
+An apply stores the status and the new revision in one transaction. So the next syncer always knows
+which files were applied last.
 """
 
 import asyncio
@@ -65,7 +67,7 @@ class SyncLoop:
         self._planned: tuple[object, Plan] | None = None
 
     async def run(self) -> SyncStatus | None:
-        """Follow the files until cancelled. With `once`, return the result of one `step`."""
+        """Keep syncing the files until cancelled. With `once`, sync once and return the status."""
         try:
             async with asyncio.TaskGroup() as tasks:
                 renewing = tasks.create_task(self._renew())
@@ -124,7 +126,10 @@ class SyncLoop:
                 await self._wake.wait()
 
     async def step(self) -> SyncStatus | None:
-        """Read the files and act on them. Return None if another syncer is the elected one."""
+        """Read the files, sync them once, and return the status.
+
+        Return None if another syncer is elected.
+        """
         return await on_newest(self._step)
 
     async def _step(self) -> SyncStatus | None:
@@ -235,9 +240,9 @@ class SyncLoop:
         )
 
     async def _plan(self, now: Situation) -> Plan:
-        """Return the plan.
+        """Return the sync plan.
 
-        Reuse the last one if nothing has changed, because the checks are slow.
+        The previous plan is reused if nothing has changed, because the checks are slow.
         """
         overrides = (now.control.overrides, now.control.overridden(now.wall))
         inputs = (now.reading, now.stored, now.baseline, now.descends, overrides)
@@ -247,7 +252,10 @@ class SyncLoop:
         return self._planned[1]
 
     async def _as_apply(self, proposal: Proposal, head: HeadInfo | None) -> ApplyPlan:
-        """Return the plan of an `apply --prune --stop`, or raise its refusal."""
+        """Return the plan that `apply --prune --stop` would make.
+
+        Raises an error if that would be refused.
+        """
         request = Request(proposal.new, self._policy.source, prune=True, force=True, stop=True)
         change = await admitted_plan(
             self._connection, request, proposal, head, self._types, Entrance.SYNC

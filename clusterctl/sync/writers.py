@@ -9,9 +9,10 @@ from pathlib import Path
 
 
 def being_written(folder: Path, names: Iterable[str]) -> Iterator[str]:
-    """Yield the files that are open for writing.
+    """Yield the files that a process has open for writing.
 
-    If file leases give no answer, scan the processes.
+    This is tested with file leases (`fcntl`), or by scanning the processes if leases are
+    unavailable.
     """
     unknown = {}
     for name in names:
@@ -64,7 +65,9 @@ def _may_write(fdinfo: Path) -> bool:
 
 
 def _is_remote(device: int) -> bool:
-    """Return whether this is NFS or SMB, which refuse leases also when nobody writes."""
+    """Return whether the file system is NFS or SMB, which refuse leases even if a file has no
+    writer.
+    """
     number = f"{os.major(device)}:{os.minor(device)}"
     mounts = Path("/proc/self/mountinfo").read_text(errors="replace").splitlines()
     kinds = (line.partition(" - ")[2] for line in mounts if line.split()[2] == number)

@@ -1,1 +1,1 @@
-"""Formats text for a terminal: colours, columns and tables. Knows no cluster."""
+"""Formats text for a terminal: colours, columns and tables. It contains no cluster logic."""

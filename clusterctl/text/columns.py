@@ -22,7 +22,10 @@ def padded(text: str, columns: int) -> str:
 
 
 def wrapped(text: str, columns: int, first: str = "", later: str = "") -> list[str]:
-    """Return the lines of a paragraph, the first after `first` and the others after `later`."""
+    """Wrap a paragraph to `columns`, and return its lines.
+
+    `first` is the prefix of the first line, and `later` is the prefix of the other lines.
+    """
     lines = [first]
     for piece in re.findall(_UNBREAKABLE, text):
         if lines != [first] and width(lines[-1] + piece) > columns:

@@ -1,4 +1,4 @@
-"""Prints lines at once, for code below the command line."""
+"""Prints progress notes immediately, for modules that do not depend on the command line."""
 
 import sys
 

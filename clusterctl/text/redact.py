@@ -50,7 +50,11 @@ _FORMS = {
 
 
 class Redactor:
-    """First `learn` from everything, then `clean` it. `removed` counts by (place, kind)."""
+    """Removes secrets from data.
+
+    Call `learn` on all data first, and then `clean` on each part. `removed` counts the removed
+    secrets by (place, kind).
+    """
 
     def __init__(self) -> None:
         self.removed = Counter[tuple[str, str]]()
@@ -113,7 +117,7 @@ class Redactor:
 
 
 def _names_in(items: list[Any], name: str) -> list[str]:
-    """Return what each entry of a list is called: by the option before it, or else by the list."""
+    """Return a name for each list entry: the option before it, or else the list's name."""
     before = ["", *items][: len(items)]
     return [
         one if isinstance(one, str) and re.fullmatch(r"-[\w-]+", one) else name for one in before

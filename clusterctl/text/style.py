@@ -11,7 +11,7 @@ from clusterctl.language import translated
 
 
 class Tone(Enum):
-    """The kinds of states, each with (shape, ASCII shape, ANSI colour code)."""
+    """The categories of states. Each has a symbol, an ASCII symbol and an ANSI colour code."""
 
     OK = ("●", "[ok]", 32)  # green
     CHANGING = ("◐", "[..]", 34)  # blue
@@ -32,7 +32,10 @@ _TONE_OF = {word: tone for tone, words in _TONES.items() for word in words}
 
 
 def tone_of(state: str) -> Tone:
-    """Return the tone of a state. An unknown word is never green."""
+    """Return the display category (symbol and colour) of a state.
+
+    An unknown state is never green.
+    """
     return _TONE_OF.get(state, Tone.UNKNOWN)
 
 

@@ -56,5 +56,5 @@ def age(seconds: float) -> str:
 
 
 def since(wall: float, now_wall: float) -> str:
-    """Return the age of a moment, or `-` if it is unknown."""
+    """Return the time elapsed since the timestamp `wall`, such as `3m`, or `-` if it is unknown."""
     return age(now_wall - wall) if wall else "-"

@@ -26,7 +26,10 @@ def forget_verbatim() -> None:
 
 
 def phrases(text: str) -> str:
-    """Translate the parts of a line between its colours. A single word may be a name, and stays."""
+    """Translate each part of a line between colour codes.
+
+    A single word is left untranslated, because it may be a name.
+    """
     if current_language() == ENGLISH:
         return text
     return "".join(translated(part) if " " in part else part for part in re.split(_CONTROLS, text))
@@ -43,7 +46,10 @@ def _shown(line: str) -> str:
 
 
 class Translating(io.TextIOBase):
-    """A text stream that translates. It has no descriptor, so that prompts pass through it too."""
+    """A text stream that translates its output.
+
+    It has no file descriptor, so that `input` also writes its prompts through this stream.
+    """
 
     encoding = "utf-8"
 

@@ -1,4 +1,4 @@
-"""Reads the cluster for one command: names and texts of the specs, and all run records.
+"""Reads the cluster state for one command: the spec names and texts, and all runtime records.
 
 Specs are parsed only if a command needs their fields; names come from the manifest.
 """
@@ -26,8 +26,11 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class ClusterState:
-    """The cluster at one moment. `specs` is None unless asked for; `stored` has revision 0 before
-    the first apply."""
+    """A snapshot of the cluster.
+
+    `specs` is None unless parsed specs were requested. `stored` has revision 0 before the first
+    apply.
+    """
 
     stored: "StoredSet"
     records: StoredRecords
@@ -116,7 +119,10 @@ async def read_stored_specs(connection: Connection) -> "tuple[HeadInfo | None, S
 async def read_cluster_state(
     connection: Connection, kinds: Iterable[str] = (), types: "TypeCatalogue | None" = None
 ) -> ClusterState:
-    """Read everything at once. Specs of `kinds` are parsed, which needs `types`."""
+    """Read the stored specs and all runtime records.
+
+    Only the specs of the given `kinds` are parsed, which requires `types`.
+    """
     stored, records = await asyncio.gather(connection.repository.read(), read_run(connection))
     specs = None
     if types is not None:
@@ -146,10 +152,10 @@ async def follow(
     types: "TypeCatalogue | None" = None,
     on_silence: Callable[[str], None] = tell_silence,
 ) -> AsyncGenerator[ClusterState, None]:
-    """Yield the state now and after each change under spec/head, run/ or status/, forever.
+    """Yield the cluster state now, and after each change under spec/head, run/ or status/.
 
-    While the store is silent nothing new is yielded, and `on_silence` receives the reason. The
-    iteration ends only by raising the store's error.
+    While the store does not respond, nothing is yielded, and `on_silence` is called with the
+    reason. The iteration ends only when a store error is raised.
     """
     wanted = tuple(kinds)
     keys = connection.keys

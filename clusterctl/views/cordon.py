@@ -1,5 +1,8 @@
-"""Describes a server that takes no groups. A drained server is easily forgotten, so `status`,
-`doctor` and `why` all mention it, with the command that ends the drain."""
+"""Describes a server that accepts no groups, such as a drained server.
+
+A drain is easily forgotten, so `status`, `doctor` and `why` all mention it, with the command that
+ends it.
+"""
 
 from clusterctl.views.maintenance import next_for
 from clusterctl.views.stored import StoredRecords

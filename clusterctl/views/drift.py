@@ -21,7 +21,10 @@ _NOT_COMPARED = {
 
 @dataclass(frozen=True, slots=True)
 class SpecDrift:
-    """What applying the `files` would change. `unknown` says why that may be out of date."""
+    """The changes that applying the `files` would make.
+
+    `unknown` gives the reason if this result may be out of date.
+    """
 
     files: str
     differences: tuple[Difference, ...]
@@ -67,7 +70,7 @@ def drift_from_sync(records: StoredRecords, wall: float) -> SpecDrift | None:
 
 
 def lagging(records: StoredRecords, revision: int) -> dict[str, int]:
-    """Map each running agent that acts on an older revision than this one to that revision."""
+    """Map each server whose running agent uses specs older than `revision` to its revision."""
     return {
         name: status.revision
         for name, status in sorted(records.server_status.items())
@@ -76,9 +79,9 @@ def lagging(records: StoredRecords, revision: int) -> dict[str, int]:
 
 
 def state_drift(specs: SpecSet, revision: int, records: StoredRecords) -> Iterator[StateDrift]:
-    """Yield the differences between specs and servers.
+    """Yield the differences between the specs and what the servers report.
 
-    A server that does not report counts as one, since its state is unknown.
+    A server that does not report counts as a difference, because its state is unknown.
     """
     for name in specs.servers:
         if name not in records.sessions:

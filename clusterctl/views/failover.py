@@ -34,7 +34,10 @@ _SUSPICIONS = ("server_suspected", "server_silent", "server_challenged")
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """A stage on a server, in seconds since the first step."""
+    """One phase of a failover on one server.
+
+    Times are in seconds since the failover's first step.
+    """
 
     stage: Stage
     server: str
@@ -53,7 +56,10 @@ class ResourceStart:
 
 @dataclass(frozen=True, slots=True)
 class Failover:
-    """One move of a group to another server. `grant` is the event of the decision."""
+    """One failover or move of a group.
+
+    `grant` is the event that assigned the group to its new owner.
+    """
 
     grant: EventRecord
     group: str
@@ -85,7 +91,10 @@ class Failover:
 
 
 def changes_of_owner(events: Sequence[EventRecord], group: str = "") -> Iterator[EventRecord]:
-    """Yield the grants that gave this group, or any, to another server; the newest first."""
+    """Yield the events that assigned a group to a different server, newest first.
+
+    If `group` is given, yield only the events of that group.
+    """
     for event in reversed(events):
         fields = event.fields
         is_wanted = event.name == "group_granted" and group in ("", fields.get("group"))

@@ -1,8 +1,7 @@
-"""Shows groups from stored records only.
+"""Builds the displayed state of groups from stored records, for `get`, `status` and `wait`.
 
-Called by `clusterctl` (get, status, wait) and by tests. One rule above all: old information is
-never shown as current. A report counts only if it comes from the server that owns the group, at the
-epoch of the ownership record, while that server has a session of the same boot.
+Outdated information is never shown as current. A report is used only if it comes from the group's
+owner, has the epoch of the ownership record, and is from the same boot as the owner's session.
 """
 
 from collections.abc import Sequence
@@ -64,8 +63,8 @@ class ResourceView:
 class GroupView:
     """A group as shown to users.
 
-    `live` means that the owner itself reports this now. `needs_person` means that the phase will
-    not improve until somebody acts; `next_command` is what to type then.
+    `live` means that the state comes from a current report of the owner. `needs_person` means that
+    the group will not recover without an operator, and `next_command` is the suggested command.
     """
 
     name: str
@@ -175,7 +174,7 @@ def _candidates(ownership: Ownership | None, verdict: Verdict | None) -> tuple[C
 
 
 def owner_lives(ownership: Ownership, records: StoredRecords) -> bool:
-    """Return whether the owner is known to still run the boot that was granted the group."""
+    """Return whether the group's owner is known to be up, without a reboot since the grant."""
     if ownership.owner is None:
         return False
     session = records.sessions.get(ownership.owner)
@@ -205,7 +204,7 @@ def _current_report(
 def _phase_of_record(
     group: str, ownership: Ownership | None, report: GroupStatus | None, records: StoredRecords
 ) -> tuple[Phase, tuple[str, ...]]:
-    """Return phase and reasons without the coordinator's verdict."""
+    """Return the group's phase and the reasons for it, ignoring the coordinator's assessment."""
     if ownership is None:
         return Phase.OFFLINE, ("no server has owned the group yet", *_no_coordinator(records))
     if ownership.owner is None:
@@ -234,10 +233,10 @@ def _unowned(ownership: Ownership, records: StoredRecords) -> tuple[Phase, tuple
 
 
 def _is_under_way(ownership: Ownership, records: StoredRecords) -> bool:
-    """Return whether the cluster is still handling a suspect owner.
+    """Return whether the cluster is still automatically handling a possible failure of the owner.
 
-    That is so while the owner is challenged or fenced, its groups are taken over, or its next boot
-    releases them. Each of these takes a short time.
+    This covers the liveness challenge, the fencing, the takeover of the owner's groups, and their
+    release after its reboot. Each of these takes a short time.
     """
     owner = ownership.owner or ""
     if records.coordinator is None:
@@ -281,9 +280,9 @@ def _owner_gone(group: str, ownership: Ownership, records: StoredRecords) -> tup
 
 
 def _overrides(verdict: Verdict, phase: Phase, report: GroupStatus | None) -> bool:
-    """Return whether the coordinator's verdict overrides a live owner's report.
+    """Return whether to show the coordinator's assessment instead of the owner's report.
 
-    Only a worse state does; a verdict never makes a group healthy.
+    The assessment is shown only if it is worse, so it never makes a group look healthy.
     """
     if verdict.phase is Phase.ONLINE:
         return False
@@ -303,7 +302,10 @@ def _what_to_do(
     verdict: Verdict | None,
     records: StoredRecords,
 ) -> tuple[bool, str]:
-    """Return (needs a person, next command). An operation or a fence in progress may still help."""
+    """Return whether the group needs an operator, and the command to suggest.
+
+    An operation or a fence that is in progress may still resolve the problem.
+    """
     targets = [f"group/{group}", "cluster"]
     if ownership is not None and ownership.owner is not None:
         targets.append(f"server/{ownership.owner}")

@@ -45,10 +45,10 @@ WORDS = {Severity.OK: "ok", Severity.WARNING: "degraded", Severity.CRITICAL: "cr
 
 @dataclass(frozen=True, slots=True)
 class Attention:
-    """One problem, with the command to run next.
+    """One problem, with a suggested command.
 
-    `held_by` is the server whose missing proof blocks this group. `is_aftermath` marks what any
-    failover leaves behind: a fenced server, or a mirror with one copy.
+    `held_by` is the server that blocks this group because it is not proven stopped. `is_aftermath`
+    marks the normal results of a failover: a fenced server, or a mirror with one copy.
     """
 
     severity: Severity
@@ -86,8 +86,8 @@ class Health:
     def alarms(self) -> tuple[Attention, ...]:
         """Return the problems, merged for display.
 
-        A server that blocks several groups counts as one problem, and so does a failover with what
-        it has left degraded.
+        A server that blocks several groups counts as one problem. A failover and the degradation
+        that it caused also count as one.
         """
         held: dict[str, list[Attention]] = {}
         for item in self.attention:
@@ -215,7 +215,7 @@ def _of_cluster(cluster: ClusterState, members: Sequence[MemberHealth]) -> list[
 
 
 def _blocking(server: ServerView, groups: Sequence[Attention]) -> Attention:
-    """Return the one alarm for a server that is not proven off, and the groups that wait for it."""
+    """Return one alarm for a server that is not proven off and the groups that it blocks."""
     names = [item.subject.removeprefix("group/") for item in groups]
     more = f" and {len(names) - MAX_NAMES} more" if len(names) > MAX_NAMES else ""
     fence = server.last_fence
@@ -318,7 +318,10 @@ def _of_notifiers_and_listeners(cluster: ClusterState) -> list[Attention]:
 
 
 def _of_mirror(cluster: ClusterState, name: str) -> list[Attention]:
-    """Return the problems of a mirror. A stopped one is reported with its group."""
+    """Return the problems of a mirror.
+
+    A stopped mirror is not reported here, but with its group.
+    """
     records = cluster.records
     said = [server for server, mirror in records.mirror_status if mirror == name]
     # Sides of a hybrid disk are called by their server groups.
@@ -350,8 +353,8 @@ def _of_cordons(cluster: ClusterState) -> list[Attention]:
 def _of_server(view: ServerView, away: Set[str], *, is_on: bool) -> list[Attention]:
     """Return the problems of a server.
 
-    Missing heartbeats from peers in `away` are omitted: they are reported once, for the peer
-    itself.
+    Missing heartbeats from the peers in `away` are omitted, because each of those peers has its own
+    alarm.
     """
     subject = f"server/{view.name}"
     look = f"clusterctl describe {subject}"

@@ -14,7 +14,10 @@ SHOWN_FOR_S = 86400.0
 
 @dataclass(frozen=True, slots=True)
 class Incident:
-    """`single_copies` are the group's mirrors that have not been resynchronised since."""
+    """A recent failover of a group.
+
+    `single_copies` are the group's mirrors that have not been resynchronised since then.
+    """
 
     group: str
     server: str

@@ -1,4 +1,4 @@
-"""Shows jobs: the last run of each, and the next."""
+"""Describes the last and the next run of each scheduled job."""
 
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,7 @@
 """Explains why a server's last report may be outdated. The views of groups and servers use it.
 
-A report is only as current as its server: a session outlives a crash by its whole TTL, so a session
-alone says little. Nothing here proves anything; `fencing` and `local.rights` make proofs.
+A session remains for its whole TTL after a crash, so it does not show that a server is alive. The
+results here are only for display. Safety decisions are made in `fencing` and `local.rights`.
 """
 
 from collections.abc import Mapping
@@ -20,14 +20,14 @@ HEARD = "heard"  # a path's state in `ServerStatus.heartbeats`; anything else is
 
 
 def fence_reason(stored: str) -> str:
-    """Return the sentence for a stored `FenceReason`; the text itself if a newer agent wrote it."""
+    """Return the message for a stored `FenceReason`. An unknown value is returned unchanged."""
     return _FENCE_REASONS.get(stored, stored)
 
 
 def doubt(server: str, records: StoredRecords) -> str:
-    """Return why the server's reports may be stale, as a predicate ("has no session").
+    """Return why the server's reports may be stale, or "" if they can be trusted.
 
-    Return "" if they can be trusted.
+    The phrase is written to follow the server's name, such as "has no session".
     """
     slot = records.fence_slot
     if slot is not None and slot.victim == server:
@@ -54,13 +54,13 @@ def doubt(server: str, records: StoredRecords) -> str:
 
 
 def is_proven_off(server: str, records: StoredRecords, boot_id: str) -> bool:
-    """Return whether a fence ended this boot of the server."""
+    """Return whether the server was successfully fenced during the boot with this id."""
     fence = records.fences.get(server)
     return fence is not None and fence.proof_for(boot_id) is not None
 
 
 def ears(server: str, records: StoredRecords) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return (live servers that hear this one, live servers that do not), by name."""
+    """Return the live servers that receive this server's heartbeats, and those that do not."""
     heard: list[str] = []
     deaf: list[str] = []
     for reporter, status in records.watchers_of.get(server, ()):

@@ -45,7 +45,7 @@ def older_agents(records: StoredRecords) -> list[str]:
 
 
 def pause_for(records: StoredRecords, *targets: str) -> Pause | None:
-    """Return the pause of the cluster, or else of the first of these targets that has one."""
+    """Return the cluster-wide pause, or else the pause of the first paused target."""
     found = (records.pauses.get(pause_name(target)) for target in (CLUSTER, *targets))
     return next(filter(None, found), None)
 
@@ -89,7 +89,7 @@ def procedure_json(procedure: Procedure) -> dict[str, Any]:
 
 
 def maintenance_json(records: StoredRecords) -> dict[str, Any]:
-    """Return the fields of `status -o json`."""
+    """Return the maintenance fields of `status -o json`."""
     procedure = records.procedures.get(CLUSTER)
     return {
         "pauses": [pause_json(pause) for _, pause in sorted(records.pauses.items())],
@@ -125,7 +125,7 @@ def next_for(procedure: Procedure) -> str:
 
 
 def pause_notes(records: StoredRecords) -> Iterator[tuple[str, str, str]]:
-    """Yield (object, message, next command) for each pause, and for agents that ignore it."""
+    """Yield (object, message, suggested command) for pauses and agents that ignore them."""
     for _, pause in sorted(records.pauses.items()):
         yield (
             pause.target,

@@ -27,10 +27,10 @@ NO_ENGINE = ("no-engine", IDLE)
 class MirrorState(StrEnum):
     """The state of a mirror as a whole.
 
-    IN_SYNC: both sides have all data. COPYING: the other side receives what it lacks. ALONE: one
-    side has all data, and the other one is not being updated. SPLIT_BRAIN: each side has data that
-    the other lacks. WAITING: writes are held until the store confirms who is current. STOPPED: no
-    server serves the mirror. NEW: it has never been served.
+    IN_SYNC: both sides have all data. COPYING: the secondary is being resynchronised. ALONE: one
+    side has all data, and the other side is not being updated. SPLIT_BRAIN: each side has data that
+    the other lacks. WAITING: writes are blocked until the store confirms which side is current.
+    STOPPED: no server serves the mirror. NEW: the mirror has never been served.
     """
 
     IN_SYNC = "in-sync"
@@ -69,9 +69,9 @@ class Progress:
 class SideView:
     """One side of a mirror.
 
-    `current`: the record names this side. `has_all`: it has all data right now, as far as is known;
-    otherwise `as_of_wall` is the time up to which it has them, if that is known. `status` is None
-    while the server does not report.
+    `current` means that the mirror's record lists this side as up to date. `has_all` means that the
+    side is known to have all data now. Otherwise `as_of_wall` is the time of its newest data, if
+    known. `status` is None while the server does not report.
     """
 
     server: str
@@ -114,8 +114,9 @@ class SideView:
 class MirrorView:
     """A mirrored disk as shown to users.
 
-    `sides` follow the server order of the group. `holders` have all acknowledged data. `check` is a
-    comparison in progress, `last_check` the findings of the last one.
+    `sides` are in the order of the group's servers. `holders` are the sides that have all
+    acknowledged data. `check` is a verification in progress, and `last_check` is the result of the
+    last verification.
     """
 
     name: str
@@ -136,9 +137,10 @@ class MirrorView:
 
     @property
     def other(self) -> SideView | None:
-        """Return the secondary, if there is exactly one.
+        """Return the secondary side, or None unless there is exactly one.
 
-        Among several servers that share its disk, that is the one that runs the engine.
+        If several servers share the secondary's disk, return the server that runs the mirror
+        engine.
         """
         idle = [side for side in self.sides if side.word != SERVES]
         running = [side for side in idle if side.word not in NO_ENGINE]
@@ -233,7 +235,7 @@ def mirror_view(
 
 
 def _choice(name: str, statuses: Mapping[str, MirrorStatus | None]) -> tuple[tuple[str, ...], str]:
-    """Show what each side holds, and how to choose between them."""
+    """Return lines that describe each side's data, and the command to choose a side."""
     sides = tuple(holding(server, status) for server, status in statuses.items())
     if all(s and s.engine and s.consistent and not is_blank(s) for s in statuses.values()):
         text = "both sides hold data, and nothing is copied: choose the side to overwrite"
@@ -254,7 +256,7 @@ def _is_unsettled(record: MirrorRecord | None, records: StoredRecords) -> bool:
 
 
 def _why_unsettled(servers: Mapping[str, str], sides: tuple[SideView, ...]) -> tuple[str, ...]:
-    """Explain to the person who must decide which sides have not reported yet."""
+    """Return lines that name the sides that have not reported since the store was restored."""
     text = "since the store was restored, it is not known which side has all data"
     reported = {
         servers[side.server]
@@ -268,9 +270,9 @@ def _why_unsettled(servers: Mapping[str, str], sides: tuple[SideView, ...]) -> t
 
 
 def _with_idle(servers: Mapping[str, str], sides: tuple[SideView, ...]) -> tuple[SideView, ...]:
-    """Fill in the idle servers of a shared disk from the server that uses it.
+    """Return the sides, with idle servers of a shared disk showing the state of its active server.
 
-    Only that server runs an engine, and its data are the data of all of them.
+    Only the active server runs a mirror engine, but all of these servers have the same data.
     """
     current = {servers[s.server]: s for s in sides if s.status is not None and s.status.engine}
     shared = {name for name, number in Counter(servers.values()).items() if number > 1}
@@ -291,9 +293,9 @@ def _with_idle(servers: Mapping[str, str], sides: tuple[SideView, ...]) -> tuple
 def _other(
     servers: Mapping[str, str], serving: MirrorStatus | None, sides: tuple[SideView, ...]
 ) -> SideView | None:
-    """Return the secondary.
+    """Return the secondary side, or None.
 
-    Among several servers that share its disk, that is the one that runs the engine.
+    If several servers share the secondary's disk, return the server that runs the mirror engine.
     """
     here = servers[serving.server] if serving is not None else None
     found = [side for side in sides if servers[side.server] != here]
@@ -304,9 +306,9 @@ def _other(
 def _serving(
     statuses: Iterable[MirrorStatus | None], record: MirrorRecord | None
 ) -> MirrorStatus | None:
-    """Return the primary.
+    """Return the status report of the mirror's primary, or None.
 
-    A report from before a server was replaced may still be stored, and is skipped.
+    A leftover report from a former primary is skipped.
     """
     floor = record.epoch if record is not None else 0
     found = [s for s in statuses if s is not None and s.serving and not s.over]

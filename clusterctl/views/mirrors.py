@@ -12,8 +12,10 @@ KINDS = ("Server", "ServerGroup", "Group", "Resource")
 
 
 def sides_of(specs: SpecSet, name: str) -> dict[str, str]:
-    """Map each server with a side of this resource to the name of that side in the record. The
-    result is empty if the resource is no mirror."""
+    """Map each server of a mirror to the name of its side in the mirror's record.
+
+    The result is empty if the resource is not a mirror.
+    """
     resource = specs.resources[name].spec
     if resource.group not in specs.groups:
         return {}
@@ -48,8 +50,10 @@ def mirrors_in(specs: SpecSet, records: StoredRecords) -> list[MirrorView]:
 
 
 def view_of(cluster: ClusterState, name: str) -> MirrorView:
-    """Return the view of this mirror. Raises `Failure` (2) with the nearest name if there is
-    none."""
+    """Return the view of a mirror.
+
+    If it does not exist, raise `Failure` (2) suggesting a similar name.
+    """
     views = mirrors_of(cluster)
     for view in views:
         if view.name == name:

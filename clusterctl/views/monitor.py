@@ -1,4 +1,4 @@
-"""Shows one monitor: what each server reports, and the worst of it. `get` and `describe` use it."""
+"""Builds the view of a monitor for `get` and `describe`, from the results of all servers."""
 
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,7 @@
 """Shows which servers lack a prerequisite of a group, and what differs between servers.
 
-Servers find this out without starting anything (`ServerReadiness`). It is a reason to look, never a
-proof.
+The servers check this without starting anything (`ServerReadiness`), so the results are hints and
+may be wrong.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -85,7 +85,7 @@ def warnings_of(group: str, records: StoredRecords) -> tuple[ReadinessWarning, .
 def merged_warnings(
     by_server: Mapping[str, Iterable[ReadinessWarning]],
 ) -> tuple[ReadinessWarning, ...]:
-    """Return each warning once, with the names of its servers before its text."""
+    """Merge identical warnings, and prefix each with the names of the servers that reported it."""
     servers: dict[ReadinessWarning, list[str]] = {}
     for server, warnings in sorted(by_server.items()):
         for warning in dict.fromkeys(warnings):

@@ -20,8 +20,10 @@ ONLINE, SUSPECT, OFFLINE, FENCED, UNKNOWN = "online", "suspect", "offline", "fen
 
 @dataclass(frozen=True, slots=True)
 class SelfTestView:
-    """A self-test of this server's fence device, made by server `by`. `live` is false when `by` has
-    no session now, so that the result may be outdated."""
+    """The result of a self-test of this server's fence device, run by the server `by`.
+
+    `live` is false if `by` has no session now, so the result may be outdated.
+    """
 
     by: str
     test: FencingTest
@@ -46,8 +48,9 @@ class SelfTestView:
 class ServerView:
     """A server as shown to users.
 
-    `heartbeats` is what this server hears, {peer: {network: state}}, and empty without a session.
-    `heard_by` lists the live servers that hear this one.
+    `heartbeats` has the state of the heartbeats that this server receives, as {peer: {network:
+    state}}. It is empty if the server has no session. `heard_by` lists the live servers that
+    receive this server's heartbeats.
     """
 
     name: str
@@ -73,7 +76,10 @@ class ServerView:
     final_actions: tuple[FinalActionTaken, ...] = ()
 
     def hold_json(self) -> dict[str, Any] | None:
-        """Return how long the server's agent may be stopped; None without a hold."""
+        """Return the server's hold (how long its agent may stay stopped) as JSON.
+
+        Return None if it has none.
+        """
         if self.hold is None:
             return None
         return {
@@ -85,7 +91,10 @@ class ServerView:
 
     @property
     def fencing_ok(self) -> bool | None:
-        """Return True if every live self-test passed, and None if there was none."""
+        """Return whether all current self-tests of the fence device passed.
+
+        Return None if there are none.
+        """
         live = [test for test in self.tests if test.live]
         return all(test.test.ok for test in live) if live else None
 
@@ -220,7 +229,7 @@ def _state(
 
 
 def _seen_after(server: str, fence: FenceRecord, records: StoredRecords) -> bool:
-    """Return whether the server has reported, or owns a group, in a boot that was not fenced."""
+    """Return whether there is evidence that the server has booted again since it was fenced."""
     boots = {records.groups[name].boot_id for name in records.groups_on.get(server, [])}
     if (status := records.server_status.get(server)) is not None:
         boots.add(status.boot_id)

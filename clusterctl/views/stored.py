@@ -53,12 +53,12 @@ _T = TypeVar("_T")
 
 @dataclass(frozen=True)
 class StoredRecords:
-    """All records, typed.
+    """All runtime records of the cluster, parsed into their models.
 
-    Mappings are keyed by server or group name, `group_status` by (server, group), `monitor_status`
-    by (server, monitor), `mirrors` by resource, `mirror_status` by (server, resource), `operations`
-    by id. `unreadable` lists the keys whose value this version cannot read; views show them and
-    never guess their content.
+    Most mappings are keyed by server or group name. `group_status` is keyed by (server, group),
+    `monitor_status` by (server, monitor), `mirrors` by resource, `mirror_status` by (server,
+    resource), and `operations` by id. `unreadable` lists the keys that this version cannot parse;
+    views report them and never guess their content.
     """
 
     coordinator: Coordinator | None = None
@@ -129,19 +129,22 @@ class StoredRecords:
 
     @cached_property
     def watchers_of(self) -> Mapping[str, list[tuple[str, ServerStatus]]]:
-        """For each server, who reports on its heartbeats, sorted."""
+        """Map each server to the sorted (peer, status) pairs that report on its heartbeats."""
         reports = sorted(self.server_status.items())
         return _index((peer, (by, one)) for by, one in reports for peer in one.heartbeats)
 
     @cached_property
     def tests_of(self) -> Mapping[str, list[tuple[str, FencingTest]]]:
-        """For each server, the self-tests of its fence devices, sorted by who made them."""
+        """Map each server to the sorted (tester, result) pairs of its fence device tests."""
         reports = sorted(self.server_status.items())
         return _index((test.server, (by, test)) for by, one in reports for test in one.fencing)
 
     @cached_property
     def lacks_of(self) -> Mapping[str, list[tuple[str, str, Lack]]]:
-        """For each group, (server, resource, missing prerequisite) from any boot, by server."""
+        """Map each group to its missing prerequisites, as (server, resource, prerequisite).
+
+        The lists are sorted by server, and include reports from earlier boots.
+        """
         return _index(
             (said.checked.get(resource, ""), (server, resource, lack))
             for server, said in sorted(self.server_readiness.items())
@@ -151,7 +154,7 @@ class StoredRecords:
 
     @cached_property
     def warnings_of(self) -> Mapping[str, list[tuple[str, ReadinessWarning]]]:
-        """For each group, (server, warning) as reported in any boot."""
+        """Map each group to its (server, readiness warning) pairs from any boot."""
         return _index(
             (report.checked.get(resource, ""), (server, warning))
             for server, report in self.server_readiness.items()
@@ -161,7 +164,7 @@ class StoredRecords:
 
     @cached_property
     def checkers_of(self) -> Mapping[str, list[str]]:
-        """The servers that have checked each resource in any boot, sorted."""
+        """Map each resource to the servers that have checked it in any boot, sorted by name."""
         reports = sorted(self.server_readiness.items())
         return _index((resource, server) for server, said in reports for resource in said.checked)
 
@@ -250,6 +253,8 @@ def read_records(keys: Keys, items: Iterable[tuple[str, bytes]]) -> StoredRecord
 
 
 def _open(slot: FenceIntent | None) -> FenceIntent | None:
-    """Return the fence in progress. A closed slot stays in the store and means that there is
-    none."""
+    """Return the fence in progress, or None.
+
+    A closed fence record stays stored, and counts as none.
+    """
     return None if slot is None or slot.closed else slot

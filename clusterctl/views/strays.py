@@ -23,9 +23,10 @@ def _strays(records: StoredRecords) -> Iterator[tuple[str, FoundStray, str]]:
 
 
 def stray_notes(records: StoredRecords) -> Iterator[tuple[bool, str, str, str]]:
-    """Yield (is critical, object, message, next step) for each stray-related problem.
+    """Yield (is critical, object, message, next step) for each problem with stray instances.
 
-    These are strays, failed checks, and starts that are held back.
+    A stray is a resource instance that the cluster did not start. Failed checks for strays, and
+    starts that a stray blocks, are reported too.
     """
     for (server, group), status in sorted(records.group_status.items()):
         owned = records.groups.get(group)
@@ -46,9 +47,9 @@ def stray_notes(records: StoredRecords) -> Iterator[tuple[bool, str, str, str]]:
 
 
 def _is_second(records: StoredRecords, name: str, stray: FoundStray) -> bool:
-    """Return whether the stray runs in addition to the owner's instance.
+    """Return whether the stray instance runs in addition to the instance on the group's owner.
 
-    An untrusted check may be seeing the owner's instance itself.
+    An unreliable status check may be detecting the owner's instance instead.
     """
     owned = records.groups.get(stray.group)
     if owned is None or owned.owner not in records.sessions or not (stray.certain or stray.named):
@@ -64,12 +65,12 @@ def not_checking(records: StoredRecords, servers: Iterable[str]) -> list[str]:
 
 
 def unchecked(records: StoredRecords, pause_revision: int) -> list[str]:
-    """Return the servers that have not checked the paused groups since this revision."""
+    """Return the servers that have not checked for strays since the pause at this revision."""
     return [one.server for one in _reports(records) if one.pause_revision < pause_revision]
 
 
 def after_resume(records: StoredRecords, paused: Snapshot, resumed: Snapshot) -> Iterator[str]:
-    """Yield what happens to each stray when the pause ends."""
+    """Yield a line for each stray instance, saying what happens to it when the pause ends."""
     for report in _reports(records):
         for name, error in sorted(report.failed.items()):
             known = resumed.specs.resources.get(name)

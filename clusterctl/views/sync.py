@@ -58,7 +58,10 @@ def sync_warnings(records: StoredRecords, wall: float) -> Iterator[tuple[str, st
 
 
 def circumstances(records: StoredRecords, wall: float) -> Iterator[tuple[str, str, str]]:
-    """Yield the warnings that are not about the files of the elected syncer."""
+    """Yield the sync warnings other than problems with the active syncer's files.
+
+    Each is (subject, text, suggested command).
+    """
     status, control = records.sync_status, records.sync_control or SyncControl()
     if suspension := control.suspended(wall):
         yield "sync", f"suspended {exemption_words(suspension)}", "clusterctl sync resume"

@@ -95,7 +95,7 @@ def sentence_of(event: EventRecord) -> str:
 
 
 def is_told(event: EventRecord) -> bool:
-    """Return whether `sentence_of` has the event's fields in it."""
+    """Return whether the sentence from `sentence_of` already includes the event's fields."""
     return event.name in _TEXTS and event.name != "group_judged"
 
 
@@ -107,9 +107,10 @@ def chain_of_group(
     events: Sequence[EventRecord],
     before_s: float = BEFORE_S,
 ) -> tuple[Step, ...]:
-    """Return the group's steps from the first symptom before the last decision.
+    """Return the group's timeline, starting at the first symptom before the last decision.
 
-    They end when the group was online, or now if it is not running (`troubled`).
+    The timeline ends when the group came online. If the group is not running (`troubled`), it
+    continues to the present.
     """
     if ownership is None:
         victim = None
@@ -199,7 +200,10 @@ def _in_order(events: Iterable[EventRecord]) -> list[EventRecord]:
 
 
 def _steps(events: Iterable[EventRecord]) -> tuple[Step, ...]:
-    """Merge events that all servers report alike, and keep the last `MAX_STEPS`."""
+    """Convert events to timeline steps, and return the last `MAX_STEPS`.
+
+    Identical events from several servers become one step.
+    """
     seen: set[tuple[str, object]] = set()
     steps: list[Step] = []
     for event in events:

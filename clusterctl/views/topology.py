@@ -12,7 +12,10 @@ from specs.spec_set import SpecSet
 
 @dataclass(frozen=True)
 class Node:
-    """One object. A fact is a word, a number or a list of words; empty ones are not printed."""
+    """One object in the topology tree.
+
+    Each of its facts is a word, a number or a list of words. Empty facts are not printed.
+    """
 
     ref: str
     state: str
@@ -25,7 +28,10 @@ class Node:
 
 
 def topology(name: str, cluster: ClusterState, specs: SpecSet) -> Node:
-    """Return the tree. A monitor stands below the object that it recovers."""
+    """Return the cluster's topology as a tree.
+
+    Each monitor is a child of the object it recovers.
+    """
     monitors = defaultdict(list)
     for monitor, found in specs.monitors.items():
         view, target = cluster.monitor(monitor), found.spec.target

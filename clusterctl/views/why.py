@@ -1,7 +1,7 @@
-"""Explains why an object is in its state: the last decision, its basis, and the events before it.
+"""Explains an object's state from the last decision about it and the preceding events.
 
-Called by `clusterctl why`. It uses stored records and events only, so what left no trace is
-missing.
+Called by `clusterctl why`. It uses only stored records and events, so it cannot show anything that
+was not recorded.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -26,11 +26,11 @@ from reconciler.decide.records.maintenance import pause_words
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """The answer to a `why`.
+    """The result of `clusterctl why`.
 
-    `because` holds the sentences that answer the question, the most important one first. `decided`
-    is the last decision, made by `decided_by`. `chosen` is the server that won among `candidates`.
-    `candidates_wall` is when these were judged, if that was for an earlier choice.
+    `because` holds the reasons, the most important first. `decided` is the last decision, made by
+    `decided_by`. `chosen` is the server that was selected from `candidates`. If the candidates are
+    from an earlier placement, `candidates_wall` is the time of that placement.
     """
 
     subject: str

@@ -1,7 +1,7 @@
-"""The HTTP process beside the agent, which runs it for Listeners and for its Unix socket.
+"""The HTTP process, which the agent starts to serve Listeners and its Unix socket.
 
-Begin with `server`, which opens the ports and lists what can be served. Each such thing is one file
-with a class that has `routes`; the API and the console come through `on_demand`.
-This folder may import `reconciler` and the rest of `clusterctl`,
-whose views and functions it shares with the commands; no command imports it.
+Begin with `server`, which opens the ports and lists the available endpoints. Each endpoint is one
+file with a class that has `routes`. `on_demand` loads the API and the console.
+
+This package may import `reconciler` and the rest of `clusterctl`. No command imports it.
 """

@@ -1,4 +1,4 @@
-"""Puts together what a Listener serves as `api` or as `console`."""
+"""Builds the application that a Listener serves as `api` or as `console`."""
 
 import json
 from functools import cache

@@ -1,8 +1,8 @@
-"""Serves `GET /groups/NAME`: 200 where the group runs, for load balancers.
+"""Serves `GET /groups/NAME` for load balancers: the status is 200 if the group runs here.
 
-Each answer comes from a question that the agent got after the request arrived. Requests share
-questions, so the agent's load has a bound whatever the clients do. Only while the agent restarts
-does its last yes count; see `decide.local.serving.valid_without_agent`.
+Each response is based on a query sent to the agent after the request arrived. Concurrent requests
+share a query, which limits the load on the agent. An earlier positive answer is reused only while
+the agent restarts; see `decide.local.serving.valid_without_agent`.
 """
 
 import asyncio
@@ -47,9 +47,10 @@ class GroupsEndpoint:
         self._inherited = dict(grants)
 
     def grants(self) -> dict[str, Grant]:
-        """Return the grants that are still valid.
+        """Return, by group, the unexpired permissions to report it as running without an agent.
 
-        The next agent records a release or a stop on disk.
+        A permission is dropped once the next agent has recorded on disk that it released or stopped
+        the group.
         """
         now, config = time.monotonic(), self._link.setup.config
         known = self._inherited | (self._granted if self._link.is_gone else {})

@@ -1,4 +1,4 @@
-"""Passes open ports from the HTTP process of an ended agent to that of the next one.
+"""Passes listening sockets from the old HTTP process to the new one when the agent restarts.
 
 The sockets stay open throughout, so a load balancer sees no refused connection.
 """
@@ -18,7 +18,10 @@ MAX_PORTS = 200
 
 
 async def offer(directory: Path, ports: Sequence[int], grants: Mapping[str, Grant]) -> None:
-    """Return when a successor has taken the descriptors. Raises `OSError`."""
+    """Offer the listening sockets to the next HTTP process, and wait until it has taken them.
+
+    Raises `OSError`.
+    """
     path = directory / SOCKET
     with socket.socket(socket.AF_UNIX) as listening:
         path.unlink(missing_ok=True)
@@ -34,7 +37,10 @@ async def offer(directory: Path, ports: Sequence[int], grants: Mapping[str, Gran
 
 
 def take(directory: Path) -> tuple[list[socket.socket], dict[str, Grant]]:
-    """Return the ports and grants of a predecessor, if there is one. Blocks."""
+    """Receive the listening sockets and `Grant`s of the previous HTTP process, if there is one.
+
+    This call blocks.
+    """
     ports: list[socket.socket] = []
     with socket.socket(socket.AF_UNIX) as connection, suppress(OSError, ValueError, TypeError):
         connection.settimeout(TIMEOUT_S)

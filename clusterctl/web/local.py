@@ -36,7 +36,10 @@ class LocalConsole:
         return Connection(open_etcd(settings, clock), Keys(settings.cluster), settings, clock)
 
     async def run(self) -> None:
-        """Serve until the console is idle, or the certificate is gone, as at the end of a lab."""
+        """Serve until the console is idle, or until the client certificate is deleted.
+
+        The certificate is deleted when a lab is removed, for example.
+        """
         await asyncio.start_unix_server(self._answer, sock=socket.socket(fileno=0))
         while self._is_needed():  # noqa: ASYNC110 - nothing announces either
             await asyncio.sleep(LOOK_S)

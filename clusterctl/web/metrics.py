@@ -1,4 +1,4 @@
-"""Serves `GET /metrics`. Nothing is read between scrapes, and at most once a second for them."""
+"""Serves `GET /metrics`. The data is read only for a scrape, and at most once a second."""
 
 import asyncio
 from contextlib import suppress

@@ -16,7 +16,10 @@ if TYPE_CHECKING:
 
 
 class ApiOnDemand:
-    """One site for all ports of a process; None until somebody asks."""
+    """Loads the API and console on first use.
+
+    All ports share one `site`, which is None until then.
+    """
 
     def __init__(self, connect: Callable[[], Connection], server: str) -> None:
         self._connect, self._server = connect, server

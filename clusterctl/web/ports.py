@@ -22,7 +22,7 @@ MAX_PER_ADDRESS = 600
 
 
 class _Impatient(H11Protocol):
-    """Drops a client that stops sending or reading, for which uvicorn would wait forever."""
+    """An HTTP protocol that disconnects stalled clients, for which uvicorn would wait forever."""
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
@@ -58,7 +58,7 @@ class _Impatient(H11Protocol):
 
 
 def _peer(transport: asyncio.Transport) -> dict[str, str]:
-    """Return what the kernel or TLS vouches for: our own user, or a certificate's name."""
+    """Return the client's verified identity: this process's Unix user, or a certificate name."""
     connection = transport.get_extra_info("socket")
     if connection is not None and connection.family == socket.AF_UNIX:
         return {"socket_user": "root"} if is_own_user(connection) else {}
@@ -75,7 +75,7 @@ class Port:
     def close(self) -> None:
         """Stop accepting requests.
 
-        Running ones get only a short time, since a stream never ends.
+        Requests in progress get only a short time to finish, because event streams never finish.
         """
         self.server.close()
         for connection in tuple(self.state.connections):

@@ -1,7 +1,8 @@
-"""Turns what the agent and the store say into Prometheus series. Pure.
+"""Converts data from the agent and the store into Prometheus series. Pure.
 
-Every server reports the state of all groups and servers, so that a dead one is reported too.
-Details come only from the server that they are about. What is unknown is left out, never 0.
+Every server reports the state of all groups and servers, so that a dead server is reported too. A
+server's detailed metrics come only from that server. Unknown values are omitted, never reported as
+0.
 """
 
 from collections.abc import Iterator, Mapping
@@ -62,7 +63,10 @@ _COUNTED = dict.fromkeys((n for n, e in CATALOGUE.items() if e.severity is not S
 
 @dataclass(frozen=True, slots=True)
 class Scrape:
-    """What one server knows. `gauges` and `state` are None if their source did not answer."""
+    """The data for one metrics scrape.
+
+    `gauges` and `state` are None if their source did not answer.
+    """
 
     cluster: str
     me: str

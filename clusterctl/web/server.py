@@ -1,4 +1,4 @@
-"""Serves the Unix socket, keeps the port of each Listener open, and reports where that fails."""
+"""Serves the Unix socket and the port of each Listener, and reports ports that cannot be opened."""
 
 import asyncio
 import os
@@ -50,7 +50,10 @@ class Endpoint(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class _Binding:
-    """The settings whose change reopens a port; `stamps` detects renewed certificates."""
+    """The settings of a port that require reopening it when they change.
+
+    `stamps` is used to detect renewed certificates.
+    """
 
     spec: ListenerSpec
     server: str
@@ -113,7 +116,10 @@ class WebService:
             self._groups.inherit(grants)
 
     async def _linger(self) -> None:
-        """Answer load balancers until the next agent's process takes over, or the grants end."""
+        """After the agent has exited, keep answering the health checks of load balancers.
+
+        Stop when the next HTTP process takes over, or when the last `Grant` expires.
+        """
         if not (grants := self._groups.grants()):
             return
         ports = [one.fileno() for port in self._ports.values() for one in port.server.sockets]
@@ -125,9 +131,10 @@ class WebService:
         await asyncio.sleep(DRAIN_S)
 
     def _only_groups_without_agent(self, app: ASGIApp) -> ASGIApp:
-        """Serve only group checks once the agent is gone.
+        """Wrap the application so that it serves only group checks after the agent exits.
 
-        After an upgrade, this process would mix two releases in the API and the console.
+        The agent may have exited for an upgrade. The API and the console would then load a mix of
+        old and new code.
         """
 
         async def answer(scope: Scope, receive: Receive, send: Send) -> None:
@@ -137,7 +144,11 @@ class WebService:
         return answer
 
     def _rest(self) -> None:
-        """Exit if nothing is left to serve. Restart if only the API is no longer used."""
+        """Free memory when this process is idle.
+
+        Exit if there is no Listener. Otherwise restart, if that unloads an API that is no longer
+        used.
+        """
         ports, is_loaded = self._ports.values(), self._api.site is not None
         if self._api.unused_s < (UNUSED_S if is_loaded else LOOK_S):
             return
@@ -169,7 +180,10 @@ class WebService:
                 self._link.emit("listener_opened", listener=name, url=status.url)
 
     def _binding(self, spec: ListenerSpec) -> _Binding | None:
-        """Return None on a server that is not in the Listener's network, such as a witness."""
+        """Return the settings of the Listener's port on this server.
+
+        Return None if this server, such as a witness, is not in the Listener's network.
+        """
         config, address = self._link.setup.config, "127.0.0.1"
         files: tuple[Path, ...] = ()
         if spec.network is not None:
@@ -209,7 +223,11 @@ class WebService:
 
 
 def _either(routes: list[Route], theirs: ASGIApp, others: ASGIApp) -> ASGIApp:
-    """Share a port by path and method: POST /events is for monitors, GET /events is a page."""
+    """Return an application that sends requests matching `routes` to `theirs`.
+
+    All other requests go to `others`. The method counts too: POST /events is for monitors, while
+    GET /events is a console page.
+    """
 
     async def answer(scope: Scope, receive: Receive, send: Send) -> None:
         fits = any(route.matches(scope)[0] is Match.FULL for route in routes)

@@ -1,6 +1,6 @@
-"""What `pause`, `resume`, `update`, `server` and `cluster shutdown` share.
+"""The code shared by the commands `pause`, `resume`, `update`, `server` and `cluster shutdown`.
 
-They store a record, and watch what the agents make of it. Nothing here decides, so a command may be
+These commands store a record, and then watch the agents carry it out. So a command may be
 interrupted at any time. These modules import views and the rules of `reconciler.decide`, never a
 command. Begin with `records`.
 """

@@ -1,4 +1,4 @@
-"""Begins and ends pauses, and forecasts what the end of one would do."""
+"""Begins and ends pauses (maintenance mode), and predicts the effects of ending a pause."""
 
 import asyncio
 from collections.abc import Iterator
@@ -37,7 +37,7 @@ STRAY_CHECK_S = 30.0
 
 
 def paused_ref(text: str) -> Ref | None:
-    """Return the group or monitor that is named; None for the cluster."""
+    """Parse the target of a pause. Return the group or monitor, or None for the whole cluster."""
     if text == "cluster":
         return None
     ref = parse_ref(text)
@@ -128,7 +128,7 @@ def store_loss_warnings(cluster: ClusterState, target: str) -> Iterator[str]:
 async def plan_resume(
     connection: Connection, types: "TypeCatalogue", target: str
 ) -> tuple[Pause | None, list[str], list[Pause]]:
-    """Return the target's pause, what its end would do, and the other pauses."""
+    """Return the target's pause, the predicted effects of ending it, and the other pauses."""
     from clusterctl.forecast.maintenance import after_pause  # slow to import
 
     cluster, name = await read_cluster_state(connection), pause_name(target)
@@ -161,9 +161,9 @@ async def plan_resume(
 async def _checked_for_strays(
     connection: Connection, cluster: ClusterState, target: str
 ) -> tuple[ClusterState, list[str]]:
-    """Wait for the stray checks that the new confirmations trigger.
+    """Wait until the servers have checked for stray instances after confirming the pause again.
 
-    Also return the servers that are late.
+    Return the cluster state, and the servers that did not finish the check in time.
     """
     stored = await connection.store.get(connection.keys.pause(pause_name(target)))
     silent = unconfirmed(cluster.records, target)
@@ -178,9 +178,9 @@ async def _checked_for_strays(
 
 
 async def _confirmed_anew(connection: Connection, target: str) -> ClusterState:
-    """Ask the servers to confirm the pause again.
+    """Ask the servers to confirm the pause again, and return the resulting cluster state.
 
-    An agent that was just stopped leaves a session and reports behind that look current.
+    This detects an agent that has just stopped, whose session and reports still look current.
     """
 
     def asking(old: Pause | None) -> Pause:

@@ -1,4 +1,7 @@
-"""Plans, begins, resumes and cancels the cluster's one procedure: update, reboot or shutdown."""
+"""Plans, begins, resumes and cancels a procedure: an update, a reboot or a shutdown.
+
+A cluster runs only one procedure at a time.
+"""
 
 import secrets
 from collections.abc import Callable, Iterator
@@ -109,7 +112,7 @@ async def amend_procedure(
     kinds: tuple[ProcedureKind, ...],
     amended: Amendment,
 ) -> Procedure:
-    """Change the open procedure with `resumed` or `cancelled`, and return it."""
+    """Resume or cancel the unfinished procedure by applying `amended`, and return the result."""
     records = await read_run(connection)
 
     def changed(old: Procedure | None) -> Procedure:
@@ -146,7 +149,10 @@ def _require_none(found: Iterator[str]) -> None:
 
 
 def _plan_of_turns(snapshot: Snapshot, procedure: Procedure) -> Iterator[str]:
-    """Yield what happens to each server. Raises `Failure` (5) if one could not be taken out now."""
+    """Yield the planned steps for each server in turn.
+
+    Raises `Failure` (5) if the cluster could not run without one of the servers now.
+    """
     work = ["runs the command"] if procedure.kind is ProcedureKind.UPDATE else []
     work += ["reboots"] if procedure.reboot else []
     while (server := next_server(snapshot, procedure)) is not None:
@@ -180,7 +186,8 @@ def _plan_of_shutdown(snapshot: Snapshot, procedure: Procedure) -> Iterator[str]
 def resumed(old: Procedure, records: StoredRecords, *, skip: bool = False) -> Procedure:
     """Return the procedure, set to the step at which it resumes.
 
-    A failed command is run again or skipped; one that is still running is waited for.
+    A failed command is run again, or skipped with `skip`. If the command is still running, the
+    procedure waits for it.
     """
     if old.state is not ProcedureState.HALTED:
         return old

@@ -52,9 +52,10 @@ async def change(
     changed: Callable[[_R | None], _R],
     more: Sequence[Put] = (),
 ) -> _R:
-    """Apply `changed` to the current record, store the result with `more`, and return it.
+    """Apply `changed` to the stored record, store the result, and return it.
 
-    A record that cannot be read counts as none, so that an operator can get rid of it.
+    The writes in `more` are made in the same transaction. An unreadable record is treated as
+    absent, so that an operator can replace it.
     """
     timeout_s = connection.settings.timeout_s
     for _ in range(TRIES):
@@ -70,7 +71,7 @@ async def change(
 
 
 def tell_outage(_reason: str) -> None:
-    """Report a store outage only briefly, because members restart during maintenance."""
+    """Print a short note that the store is unreachable, which is expected during maintenance."""
     note("  reconnecting to the store")
 
 

@@ -1,8 +1,9 @@
-"""Holds up the shutdown of a server until its groups have stopped.
+"""Delays the shutdown of a server until its groups have stopped.
 
-When this returns, systemd ends the agent. If the server still owns a group then, it is fenced in
-the middle of that group's stop. So the wait follows the groups, whose stops have timeouts of their
-own, and not the drain operation, which also ends when an agent merely restarts.
+When the wait is over, systemd stops the agent. A server that still owns a group at that point is
+fenced while the group is stopping. So this module waits for the groups themselves, whose stops have
+their own timeouts. It does not wait for the drain operation, which also finishes when an agent
+merely restarts.
 """
 
 from contextlib import suppress
@@ -17,7 +18,7 @@ POLL_S = 0.5
 
 
 async def wait_for_groups(connection: Connection, server: str, idle_s: float) -> None:
-    """Return when the server is not needed any more, or no group was stopping for `idle_s`."""
+    """Wait until the server may shut down, or until no group has been stopping for `idle_s`."""
     clock = connection.clock
     deadline = clock.now() + idle_s
     while clock.now() < deadline:
@@ -34,7 +35,8 @@ async def wait_for_groups(connection: Connection, server: str, idle_s: float) ->
 def _is_needed(records: StoredRecords, server: str, stopping: set[str]) -> bool:
     """Return whether the server must stay up.
 
-    Even without groups, its vote in the store is needed by other servers that shut down with it.
+    Even a server without groups must stay up while other servers that are shutting down need its
+    vote for the store's quorum.
     """
     leaving = {name for name, cordon in records.cordons.items() if cordon.ending_boot}
     owns = any(not _is_released(records, group) for group in records.groups_on.get(server, ()))

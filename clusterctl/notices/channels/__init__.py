@@ -1,7 +1,7 @@
 """The notification channels: one file for each, named after its field in a Notifier.
 
-Each has `async def send(channel, notice) -> str`, which returns what the receiver said. It is
-imported only if a Notifier uses it, and its timeout comes from outside.
+Each file has `async def send(channel, notice) -> str`, which returns the receiver's response. A
+file is imported only if a Notifier uses its channel. The caller enforces the timeout.
 """
 
 import asyncio
@@ -26,7 +26,10 @@ class LoginRefused(SendError):
 
 
 class PartlySent(SendError):
-    """Some recipients got the notice. Others were refused, or are `deferred`: to be tried again."""
+    """Only some recipients accepted the mail.
+
+    The others were refused, or `deferred` for a retry.
+    """
 
     def __init__(self, text: str, deferred: tuple[str, ...] = (), *, refused: bool = True) -> None:
         super().__init__(text)
@@ -43,7 +46,10 @@ async def send(spec: NotifierSpec, notice: Notice) -> str:
 
 
 async def bounded(sending: Awaitable[str], timeout_s: float) -> str:
-    """Return the receiver's response as one short line. Raises only `SendError`."""
+    """Await `sending` with a timeout, and return the receiver's response as one short line.
+
+    Raises only `SendError`.
+    """
     try:
         async with asyncio.timeout(timeout_s):
             return clean(await sending)[:300]

@@ -23,7 +23,10 @@ async def send(channel: MailChannel, notice: Notice) -> str:
 
 
 async def send_again(channel: MailChannel, mail: DeferredMail) -> str:
-    """Send to the deferred recipients only. Raises `PartlySent` even if none of them takes it."""
+    """Resend a mail to its deferred recipients.
+
+    Raises `PartlySent` if any of them, or even all, do not accept it.
+    """
     try:
         return await _send(channel, mail, mail.to)
     except aiosmtplib.SMTPRecipientsRefused as error:
@@ -63,7 +66,10 @@ def _partly(
 
 
 async def _log_in(client: aiosmtplib.SMTP, user: str, password: str) -> None:
-    """Try one mechanism only. The library would try a wrong password with each."""
+    """Log in to the SMTP server with a single authentication mechanism.
+
+    By default, the library would repeat a wrong password with every mechanism.
+    """
     await client.ehlo()
     method = client.auth_plain if "plain" in client.server_auth_methods else client.auth_login
     try:

@@ -70,7 +70,7 @@ async def send(channel: Script, notice: Notice) -> str:
 
 
 def _in_memory(text: str) -> BinaryIO:
-    """Return an in-memory file, because the notification may be about a full disk."""
+    """Return an in-memory file with the text. No disk is used, because the disk may be full."""
     file = os.fdopen(os.memfd_create("notice"), "w+b")
     file.write(text.encode())
     file.seek(0)

@@ -1,4 +1,4 @@
-"""Sends each event of a notice as a notification of packaging/monitoring/CLUSTERCTL-MIB.txt."""
+"""Sends each event as an SNMP notification, defined in packaging/monitoring/CLUSTERCTL-MIB.txt."""
 
 import asyncio
 import socket

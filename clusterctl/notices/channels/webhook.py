@@ -1,6 +1,7 @@
-"""Sends a notice to a URL: as JSON of our own, or in the shape of Slack, Teams or Matrix.
+"""Sends a notification to a URL, as clusterctl's JSON or in the format of Slack, Teams or Matrix.
 
-Chat messages are plain text, so that nothing in an event becomes a link or calls a whole channel.
+Chat messages are plain text, so that an event's text cannot become a link or mention a whole
+channel.
 """
 
 import html

@@ -1,8 +1,7 @@
-"""Finds what could make the next failover fail or wait, before it happens. Pure; `doctor` prints
-the results.
+"""Finds problems that could make the next failover fail or wait. Pure; `doctor` prints them.
 
-Each check is a function of the context: stored records, specs, members of the store. A check yields
-results and never guesses: if nobody reported a fact, the result is a WARN that says so.
+Each check is a function of the stored records, the specs and the store's members. A check never
+guesses: if no server reported a fact, the result is a WARN that says so.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -53,8 +52,11 @@ class Result(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """One result. `id` is stable, because scripts rely on it. `subject` is "cluster", or the name
-    of a server or a group."""
+    """The result of one `doctor` check.
+
+    `id` is stable, because scripts rely on it. `subject` is "cluster", or the name of a server or a
+    group.
+    """
 
     id: str
     subject: str
@@ -74,8 +76,11 @@ class Check:
 
 @dataclass(frozen=True, slots=True)
 class CheckContext:
-    """The facts that all checks share. `revision` is the head of the specs, `wall` the clock of
-    this machine (seconds since the epoch), `types` the types installed here."""
+    """The facts that all checks share.
+
+    `revision` is the current revision of the specs. `wall` is this machine's time in seconds since
+    the epoch. `types` are the types installed on this machine.
+    """
 
     specs: SpecSet
     records: StoredRecords
@@ -139,8 +144,11 @@ def _witness(context: CheckContext) -> Iterator[Check]:
 
 
 def _space(context: CheckContext) -> Iterator[Check]:
-    """Check for an alarm of the store. With one, sessions stay alive and everything looks healthy,
-    but no decision can be stored."""
+    """Check whether etcd has raised an alarm, such as for lack of space.
+
+    During an alarm, sessions stay alive and everything looks healthy, but no decision can be
+    stored.
+    """
     if alarm := next((member.alarm for member in context.members if member.alarm), ""):
         yield Check("store-writes", "cluster", Result.FAIL, alarm, way_out(alarm))
     else:
@@ -148,7 +156,7 @@ def _space(context: CheckContext) -> Iterator[Check]:
 
 
 def _store_size(context: CheckContext) -> Iterator[Check]:
-    """Check the largest database file, since one full member stops the writes of all."""
+    """Check the size of the largest etcd database, because one full member blocks all writes."""
     size = max((member.size for member in context.members), default=0)
     if not size:
         return  # some releases of etcd tell it only to the administrator
@@ -161,7 +169,7 @@ def _store_size(context: CheckContext) -> Iterator[Check]:
 
 
 def _store_members(context: CheckContext) -> Iterator[Check]:
-    """Report store members that need a rolling restart, or that a network or Listener can stop."""
+    """Report etcd members that need a restart, use only one network, or have a port conflict."""
     voters = {member.server for member in context.members}
     for name, facts in context.facts.items():
         member, refresh = facts.store_member, f"on {name}: clusterctl cluster refresh"
@@ -276,8 +284,10 @@ def _fencing_tests(context: CheckContext, name: str, levels: tuple[str, ...]) ->
 
 
 def _fence_devices(context: CheckContext) -> Iterator[Check]:
-    """Check whether each device powers off its own server, and whether it could prove that if the
-    server is found off already."""
+    """Check that each fence device controls the right server.
+
+    Also check that its answer could be trusted if it reports that the server is already off.
+    """
     wrong = {m.server: m.text for m in mistakes(context.specs, context.records, context.types)}
     for name, server in sorted(context.specs.servers.items()):
         if server.spec.fencing is None:
@@ -295,7 +305,7 @@ def _fence_devices(context: CheckContext) -> Iterator[Check]:
 
 
 def _power_supplies(context: CheckContext) -> Iterator[Check]:
-    """Check whether anything can prove that a server is off when its plug is pulled."""
+    """Check that each server can still be proven off after it has lost its power supply."""
     for name, server in sorted(context.specs.servers.items()):
         if server.spec.fencing is None or not server.spec.fencing.levels:
             continue
@@ -314,8 +324,10 @@ def _power_supplies(context: CheckContext) -> Iterator[Check]:
 
 
 def _fence_drills(context: CheckContext) -> Iterator[Check]:
-    """Check the last drill of each server. Self-tests only log in; a drill proves that everything
-    works."""
+    """Check the last fence drill of each server.
+
+    A self-test only logs in to the device. Only a drill proves that fencing really works.
+    """
     for name, server in sorted(context.specs.servers.items()):
         if server.spec.fencing is None or not server.spec.fencing.levels:
             continue
@@ -364,7 +376,7 @@ def _stalls(context: CheckContext) -> Iterator[Check]:
 def _against_fsync(name: str, fsync_ms: float, limit: int) -> Check:
     """Compare fsync latency with etcd's election timeout, within which the leader must write.
 
-    A tenth of the timeout leaves room for a burst.
+    The latency should stay below a tenth of the timeout, which leaves room for bursts of writes.
     """
     text = f"slowest durable write {fsync_ms:g} ms; the store's election timeout is {limit} ms"
     if fsync_ms >= limit:
@@ -373,9 +385,9 @@ def _against_fsync(name: str, fsync_ms: float, limit: int) -> Check:
 
 
 def _against_round_trip(name: str, store_ms: float, timing: Timing) -> Check:
-    """Compare the round-trip time with the challenge timeout.
+    """Compare the store's round-trip time with the timeout of a liveness challenge.
 
-    A healthy server must answer within it, which takes two round trips to the store.
+    A healthy server needs two round trips to the store to answer a challenge.
     """
     limit = timing.challenge_timeout * 1000
     text = f"slowest quorum read {store_ms:g} ms; a challenge allows {limit:g} ms for two of them"
@@ -419,8 +431,8 @@ def _interfaces(context: CheckContext, name: str, networks: list[str]) -> Iterat
 def _reach(context: CheckContext, name: str) -> Check:
     """Check connectivity between the servers.
 
-    Received heartbeats prove that the UDP port is open; sessions and members prove the store's
-    ports.
+    Received heartbeats prove that the UDP port is open. Agent sessions and responding members prove
+    that the store's ports are open.
     """
     status = context.records.server_status.get(name)
     heartbeats = status.heartbeats if status else {}
@@ -528,8 +540,11 @@ def _watchdogs(context: CheckContext) -> Iterator[Check]:
 
 
 def _nvme_hosts(context: CheckContext) -> Iterator[Check]:
-    """Check for equal host ids. Servers cloned from one image share theirs, and a namespace
-    reserved for one of them then lets all of them write."""
+    """Check that no two servers have the same NVMe host id.
+
+    Servers cloned from one image share an id. A namespace reserved for one of them then accepts
+    writes from all of them.
+    """
     for name, resource in sorted(context.specs.resources.items()):
         if getattr(resource.spec, "reservation", "") != "nvme":
             continue

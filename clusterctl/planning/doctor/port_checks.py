@@ -1,6 +1,6 @@
-"""Lets the agents test the TCP ports that the specs need between the servers. For `doctor`.
+"""Has the agents test the TCP ports that the specs need between the servers, for `doctor`.
 
-Heartbeats use UDP, and are their own test: see the check `ports` in `doctor_checks`.
+UDP ports are not tested here, because received heartbeats already prove that they are open.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -30,7 +30,7 @@ class Need:
 
 
 def needs(context: CheckContext) -> list[Need]:
-    """Return the tests between live servers whose agents can make them."""
+    """Return the TCP connections to test between live servers whose agents support port tests."""
     specs, live = context.specs, context.live
     able = [name for name in live if FEATURE in context.records.sessions[name].features]
     addresses = {name: specs.servers[name].spec.addresses for name in live}
@@ -91,7 +91,7 @@ def needs(context: CheckContext) -> list[Need]:
 
 
 def judge(wanted: Sequence[Need], answers: Mapping[str, PortAnswer]) -> Iterator[Check]:
-    """Yield the results for each server that was asked."""
+    """Yield the results of the port tests for each server that was asked to run them."""
     for source in sorted({name for need in wanted for name in need.test.sources}):
         states = answers[source].states if source in answers else {}
         ways: dict[tuple[str, str, int, bool], dict[str, str | None]] = {}

@@ -25,7 +25,7 @@ class Finding:
 
 
 def longest_stalls(events: Iterable[EventRecord]) -> dict[str, float]:
-    """Return the seconds of each server's longest stall among the events that are still kept."""
+    """Map each server to the seconds of its longest stall in the stored events."""
     found: dict[str, float] = {}
     for event in events:
         late_ms = event.fields.get("late_ms")

@@ -1,4 +1,4 @@
-"""Checks resources of type `ocf` by the metadata of their agents, which only the servers have.
+"""Validates `ocf` resources against their agents' metadata, which is fetched from the servers.
 
 `apply` and `diff` check the resources that would change.
 """
@@ -59,10 +59,9 @@ async def check_agents(
 def _problems(
     item: LoadedObject, spec: Ocf, said: Mapping[str, AgentAnswer]
 ) -> Iterator[SpecProblem]:
-    """Yield the problems of one resource.
+    """Yield the problems of one OCF resource.
 
-    If only some servers lack the agent, that is reported with their other missing prerequisites
-    instead.
+    An agent that is missing on only some servers is not reported here, but by the readiness check.
     """
     for name, value in spec.parameters.items():
         if _SECRET.search(name.lower()) and isinstance(value, str):
@@ -108,7 +107,7 @@ def check_parameters(
 
 
 def _expected(parameter: AgentParameter, value: str) -> str:
-    """Return what the value should be, or "" if it is good."""
+    """Return a description of the expected value if `value` is invalid; otherwise ""."""
     if not value:
         return ""  # the same as no value, to agents
     if parameter.kind == "integer" and not re.fullmatch(r"[-+]?[0-9]+", value):

@@ -1,5 +1,7 @@
-"""Warns of new disks without a `formatConsent`: without this warning, their first start would fail.
-Called by `device_rules`."""
+"""Warns of new disks without a `formatConsent`, whose first start would fail.
+
+Called by `device_rules`.
+"""
 
 from collections.abc import Iterator
 

@@ -1,5 +1,7 @@
-"""Compares the disks in specs with the devices that servers report: in use, too small, or missing.
-Called by `apply` and `diff` for the objects that would change.
+"""Checks the disks in the specs against the devices that the servers report.
+
+It finds devices that are in use, too small or missing. `apply` and `diff` run it for the objects
+that would change.
 
 A device that no server reports is only a warning: reports are up to five minutes old, and a server
 may be offline.
@@ -28,8 +30,11 @@ from specs.spec_set import LoadedObject, ObjectRef, SpecSet
 def check_devices(
     proposal: Proposal, records: StoredRecords, with_data: Container[str] = ()
 ) -> tuple[SpecProblem, ...]:
-    """Return the warnings about changed objects, in order of file and line. Raises `SpecErrors`
-    with all errors, if there are any. The mirrors `with_data` need no consent to format."""
+    """Return the device warnings for changed objects, in order of file and line.
+
+    Raises `SpecErrors` if there are errors. The mirrors in `with_data` already hold data, so they
+    need no `formatConsent`.
+    """
     specs, found = proposal.new, list[SpecProblem]()
     facts, sides = records.server_facts, records.mirror_status
     for name, resource in specs.resources.items():
@@ -57,9 +62,9 @@ def check_devices(
 
 
 def _watchdogs(proposal: Proposal, facts: Mapping[str, ServerFacts]) -> Iterator[SpecProblem]:
-    """Warn of timeouts that a watchdog does not support.
+    """Warn if a server's watchdog does not support the configured timeout.
 
-    It then runs with a longer one, which must fit the timing rules, too.
+    The watchdog then uses a longer timeout, which must also satisfy the timing rules.
     """
     for name, server in proposal.new.servers.items():
         ref, watchdog = ObjectRef("Server", name), server.spec.watchdog
@@ -87,8 +92,10 @@ def _watchdogs(proposal: Proposal, facts: Mapping[str, ServerFacts]) -> Iterator
 
 
 def _devices(server: str, specs: SpecSet, resource: Resource) -> list[Use]:
-    """Return the devices that this server has. Of a hybrid disk, that is only the one of its own
-    server group."""
+    """Return the devices that the resource uses on this server.
+
+    For a hybrid disk, that is only the device of this server's server group.
+    """
     shared = resource.spec.shared_disk(sides_of(specs, resource.metadata.name).get(server, ""))
     devices = [use for use in resource.spec.uses() if use.name.startswith("/dev/")]
     own = [use for use in devices if use.server in ("", server)]
@@ -163,8 +170,7 @@ def _too_small(
 def _room(
     server: str, item: LoadedObject, mirror: Mirror, facts: StorageFacts
 ) -> Iterator[SpecProblem]:
-    """Warn if the files of a new mirror do not fit. Those of an existing mirror have their space
-    already."""
+    """Warn if a new mirror's files do not fit on the server. Existing mirrors are not checked."""
     if not mirror.two_servers:
         return
     needed = Geometry().file_size(mirror.size)

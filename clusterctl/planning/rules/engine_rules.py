@@ -1,7 +1,7 @@
-"""Keeps a mirror on the engine that created it.
+"""Prevents a mirror from being switched to another replication engine by accident.
 
-The other engine cannot read its metadata, and would not serve it. Called for each plan, and by the
-recipes.
+One engine cannot read the other's metadata, and would not serve the mirror. Called for each plan,
+and by the recipes.
 """
 
 from collections.abc import Mapping
@@ -32,7 +32,7 @@ def _written(name: str, specs: SpecSet) -> str | None:
 
 
 def _uses(specs: SpecSet, record: MirrorRecord) -> bool:
-    """Return whether the mirror of the record's name may still have one of the record's disks."""
+    """Return whether the mirror in the specs may still use a disk from its stored record."""
     resource = specs.resources[record.resource]
     disks = disks_of(resource, specs.eligible_servers(resource.spec.group))
     return record.disks is None or shares_disk(record, disks)
@@ -41,10 +41,10 @@ def _uses(specs: SpecSet, record: MirrorRecord) -> bool:
 def check_engines(
     proposal: Proposal, mirrors: Mapping[str, MirrorRecord]
 ) -> tuple[SpecProblem, ...]:
-    """Warn if a mirror that has been in use, even a deleted one, gets another engine.
+    """Return a warning for each mirror, even a deleted one, that was used with another engine.
 
-    Raise `SpecErrors` if that engine is not set explicitly, as when `create` could not ask the
-    cluster.
+    Raise `SpecErrors` instead if the spec does not set the new engine explicitly. That can happen
+    when `create` could not query the cluster.
     """
     found = []
     for name in sorted(mirrors):

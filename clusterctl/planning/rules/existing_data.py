@@ -1,6 +1,6 @@
-"""Reports a change's effect on existing data: which side is overwritten, what a mount hides.
+"""Reports which existing data a change would overwrite on a mirror, or hide under a mount.
 
-These are forecasts. The guards are in the agents, right before each write.
+These are only predictions. The agents make the binding checks right before each write.
 """
 
 from collections.abc import Iterator, Mapping
@@ -14,7 +14,10 @@ from specs.spec_set import ObjectRef, SpecSet
 
 
 def found_on_servers(change: Change, resource: Resource) -> dict[str, ExistingData | None]:
-    """Return what each server of the resource has found; None for one that has not answered."""
+    """Return the existing data that each server found for the resource.
+
+    Return None if it did not answer.
+    """
     name, findings = resource.metadata.name, change.survey.findings
     return {
         server: found.existing if (found := findings.get(server, {}).get(name)) else None
@@ -74,9 +77,9 @@ def check_existing_data(change: Change) -> Iterator[SpecProblem | Hold]:
 
 
 def _unguarded(change: Change, engine: str, servers: list[str]) -> list[str]:
-    """Return the servers whose data no agent protects.
+    """Return the servers whose agents would not check for existing data before overwriting it.
 
-    One up-to-date built-in engine protects both sides.
+    With the built-in engine, one up-to-date agent protects both sides.
     """
     sessions = change.records.sessions
     # Both releases without the guard report this version.
@@ -92,7 +95,10 @@ def _mounts(specs: SpecSet, name: str, server: str, directory: str) -> bool:
 
 
 def _first_copy(change: Change, name: str, found: Mapping[str, ExistingData | None]) -> str:
-    """Describe the first copy of a mirror with new disks; "" if both are blank."""
+    """Describe the initial synchronisation of a mirror with new disks.
+
+    Return "" if both disks are blank.
+    """
     known = {s: data for s, data in found.items() if data is not None and data.content is not None}
     used = {server: data for server, data in known.items() if data.content}
     shown = [f"{server} holds {data.content}" for server, data in used.items()]
@@ -123,7 +129,10 @@ def _first_copy(change: Change, name: str, found: Mapping[str, ExistingData | No
 
 
 def _left_behind(change: Change, name: str) -> str:
-    """Detect a rename that also changed the disk's path, as a search and replace would."""
+    """Return a warning if a new, blank mirror replaces a removed mirror on other disks; else "".
+
+    That happens when a search and replace changes both the mirror's name and its disk paths.
+    """
     old, new = change.proposal.old, change.proposal.new
     gone = [
         one for one in change.records.mirrors if disks_in(old, one) and one not in new.resources

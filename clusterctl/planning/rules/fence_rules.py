@@ -36,8 +36,7 @@ class Mistake:
 
 @dataclass(frozen=True, slots=True)
 class Doubt:
-    """Why a device that reports *off* before any command proves nothing, and what to do about
-    it."""
+    """The reason why a fence device's "already off" answer cannot be trusted, and the remedy."""
 
     reason: str
     next_command: str
@@ -46,9 +45,11 @@ class Doubt:
 def check_fences(
     proposal: Proposal, records: StoredRecords, types: TypeCatalogue
 ) -> tuple[SpecProblem, ...]:
-    """Return the warnings about Servers that an apply would change. Raises `SpecErrors` with all
-    errors, if there are any. Servers stored before this rule existed are not checked until they
-    change."""
+    """Return the fencing warnings for the Servers that an apply would change.
+
+    Raises `SpecErrors` if there are errors. Unchanged Servers are not checked, even if they were
+    stored before this rule existed.
+    """
     specs, found = proposal.new, list[SpecProblem]()
     changed = [name for name in specs.servers if f"Server/{name}" in proposal.texts]
     for mistake in mistakes(specs, records, types, changed):
@@ -76,7 +77,8 @@ def mistakes(
 ) -> Iterator[Mistake]:
     """Yield fence levels that point at another server, or share a power switch with one.
 
-    With `changed`, yield only mistakes that involve one of these servers, and report them there.
+    With `changed`, yield only the mistakes that involve one of those servers, and attribute each
+    mistake to that server.
     """
     devices = {name: devices_of(specs, types, name) for name in specs.servers}
     names = sorted(specs.servers)
@@ -165,9 +167,10 @@ def dies_with_its_fencing(specs: SpecSet, types: TypeCatalogue, name: str) -> bo
 
 
 def advice_without_fence(specs: SpecSet, records: StoredRecords, name: str) -> str:
-    """Return advice on how the server's groups can fail over without a fence device.
+    """Return advice on how to let the server's groups fail over without a fence device.
 
-    Return "" if they already can. Unlike `apply`, this uses what the server has promised.
+    Return "" if they already can. Unlike the check in `apply`, this also uses what the running
+    agent has reported and promised.
     """
     session, promise = records.sessions.get(name), records.promises.get(name)
     if session is None:
@@ -198,9 +201,11 @@ def doubt_of(
     name: str,
     tested: Collection[int] | None = None,
 ) -> Doubt | None:
-    """Explain why no level of the server could prove it off. Return None if one can, or if that
-    was never tested. `tested` are the levels whose self-tests used the device that the specs
-    name now."""
+    """Explain why none of the server's fence levels could prove that it is off.
+
+    Return None if a level can, or if no self-test has checked this. `tested` lists the levels whose
+    self-test results apply to the currently configured device.
+    """
     fencing, doubts = specs.servers[name].spec.fencing, list[Doubt]()
     for number, device in enumerate(devices_of(specs, types, name)):
         level = fencing.levels[number] if fencing else {}
@@ -253,8 +258,7 @@ def _newest_test(records: StoredRecords, server: str, level: int) -> FencingTest
 
 
 def _unchanged(proposal: Proposal, types: TypeCatalogue, name: str) -> frozenset[int]:
-    """Return the numbers of the levels whose device is still the one that the servers have
-    tested."""
+    """Return the numbers of the fence levels whose device the proposal leaves as it was tested."""
     if name not in proposal.old.servers:
         return frozenset()
     before, after = (devices_of(s, types, name) for s in (proposal.old, proposal.new))

@@ -2,7 +2,7 @@
 
 A size that does not fit on one side is refused. Called by `device_rules`.
 
-`specs.rules.volume_rules` has already refused disks that shrink or move by the specs alone.
+Shrinking or moving a disk is detected from the specs alone, by `specs.rules.volume_rules`.
 """
 
 from collections.abc import Iterator, Mapping
@@ -22,8 +22,10 @@ Facts = Mapping[str, ServerFacts]
 
 
 def room_of(server: str, name: str, device: str, facts: Facts, sides: Sides) -> int | None:
-    """Return the size of a mirror's device in bytes: as its engine reports now, or else as the
-    server reported some minutes ago. None means that it is not known."""
+    """Return the size of a mirror's device in bytes, or None if it is unknown.
+
+    The engine's current report is preferred to the server's, which may be some minutes old.
+    """
     side = sides.get((server, name))
     if side is not None and side.room:
         return side.room
@@ -48,7 +50,7 @@ def check_growth(
     facts: Facts,
     sides: Sides,
 ) -> Iterator[SpecProblem]:
-    """Yield the problems of a mirror that exists already."""
+    """Yield the problems with changing the size of an existing mirror."""
     was, now = before.spec.mirror(), resource.spec.mirror()
     if was is None or now is None:
         return
@@ -77,7 +79,7 @@ def check_growth(
 def _more_room(
     server: str, item: LoadedObject, size: int, now: Mirror, said: ServerFacts
 ) -> Iterator[SpecProblem]:
-    """Warn if the files cannot grow. They take up space only where data are written."""
+    """Warn if the server lacks the free space to grow the mirror's sparse files."""
     storage, more = said.storage, now.size - size
     if storage is None:
         return

@@ -1,8 +1,7 @@
-"""Refuses changes that would let other servers take over a held server's groups.
+"""Refuses changes that would let other servers take over the groups of a server on hold.
 
-A held server keeps its groups running while it is disconnected.
-
-Such a server does not hear of the change, so it would run the group until its hold ends.
+A server on hold keeps its groups running while it is disconnected. It does not learn of the change,
+so a group could run twice until the hold ends.
 """
 
 import time
@@ -15,7 +14,10 @@ from specs.spec_set import SpecSet
 
 
 def refuse_exposing_held_groups(change: Change) -> None:
-    """Raise `Failure` (5) if a group of a held server gets the proof `none` or a fence device."""
+    """Raise `Failure` (5) if the change would allow a takeover from a server that is on hold.
+
+    That is the case if one of its groups gets the proof `none` or a fence device.
+    """
     old, new = change.proposal.old, change.proposal.new
     for group, ownership in sorted(change.records.groups.items()):
         hold = change.records.holds.get(ownership.owner or "")

@@ -1,6 +1,6 @@
-"""Warns if a Cluster names no profile, although `cluster init` was given one on this machine.
+"""Warns if the Cluster spec has no timing profile, although `cluster init` was given one here.
 
-Only the Cluster's profile counts, so that choice would be lost without a word.
+Only the profile in the Cluster spec has an effect, so the earlier choice would be silently lost.
 """
 
 from collections.abc import Iterator

@@ -1,4 +1,7 @@
-"""Refuses changes after which a mirror's data could not be served. Mirrors are matched by disk."""
+"""Refuses changes that would make a mirror's existing data unusable.
+
+Old and new mirrors are matched by their disks.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -76,7 +79,10 @@ def _kept(change: Change, former: _Former, disks: Disks) -> set[str]:
 
 
 def _abandons(change: Change, former: _Former, kept: set[str], mirror: Mirror) -> str:
-    """Explain why a mirror must not give up every disk that has its current data."""
+    """Return an error message if the change drops every disk with the mirror's current data.
+
+    Otherwise return "".
+    """
     new, holders = change.proposal.new, former.record.servers
     if kept.intersection(holders) or not former.disks:
         return ""
@@ -137,7 +143,10 @@ def _unsafe_step(change: Change, former: _Former, name: str, kept: set[str]) -> 
 def _needs_upgrade(
     change: Change, former: _Former, servers: set[str], *, must_report: bool = False
 ) -> str:
-    """Check for older agents: they find metadata by mirror name, and would use the wrong disk."""
+    """Return an error message if a server's agent is too old for this mirror change; else "".
+
+    Older agents find the metadata by the mirror's name, and would use the wrong disk.
+    """
     for server in sorted(servers):
         status = change.records.mirror_status.get((server, former.name))
         if status.disk is None if status is not None else must_report:

@@ -1,6 +1,6 @@
 """Checks Notifiers and Listeners against the other objects and the catalogue of events.
 
-A mistyped name in a route would otherwise show only as a notice that never comes.
+Without this check, a mistyped name in a route would silently suppress notifications.
 """
 
 import fnmatch

@@ -1,4 +1,4 @@
-"""Asks the servers for missing prerequisites of resources, before these are applied.
+"""Asks the servers which prerequisites of new or changed resources they lack, before an apply.
 
 This only warns: a report may be wrong, and somebody may install what is missing a moment later.
 """
@@ -33,7 +33,7 @@ Answers = Mapping[str, Mapping[str, Sequence[Lack]]]
 
 @dataclass(frozen=True)
 class Survey:
-    """The resources that the servers were asked about, the responses, and who did not respond."""
+    """The result of a prerequisite check: the resources, responses and unresponsive servers."""
 
     resources: Sequence[Resource]
     answers: Answers
@@ -63,7 +63,7 @@ async def ask_servers(
 def reports_after(
     proposal: Proposal, records: StoredRecords, survey: Survey
 ) -> dict[str, ServerReadiness]:
-    """Return by server the report that it would publish after the change, as far as is known."""
+    """Return, by server, the readiness report that it is expected to publish after the change."""
     old, new = proposal.old.resources, proposal.new.resources
     freed, found = _freed_ports(proposal, records), {}
     for server, report in reports(records).items():
@@ -81,7 +81,8 @@ def check_readiness(
 ) -> tuple[SpecProblem, ...]:
     """Return a warning for each server that lacks a prerequisite of a changed resource.
 
-    One more names the servers that did not answer, else people would take silence for a yes.
+    An additional warning names the servers that did not answer, so that they are not assumed to be
+    ready.
     """
     specs, changed = proposal.new, survey.resources
     freed, problems = _freed_ports(proposal, records), []
@@ -103,7 +104,10 @@ def check_readiness(
 def _unanswered(
     specs: SpecSet, changed: Sequence[Resource], silent: Iterable[str]
 ) -> list[SpecProblem]:
-    """Return a warning about an unresponsive server, at the first resource it may have to start."""
+    """Return a warning about servers that did not respond.
+
+    It is attached to the first changed resource that such a server may have to start.
+    """
     for resource in changed:
         servers = [s for s in silent if s in specs.eligible_servers(resource.spec.group)]
         if servers:
@@ -117,7 +121,7 @@ def _unanswered(
 
 
 def _freed_ports(proposal: Proposal, records: StoredRecords) -> defaultdict[str, set[Lack]]:
-    """Return by server the ports of running resources that must stop before this change."""
+    """Return, by server, the ports that become free because this change stops their resources."""
     freed = defaultdict[str, set[Lack]](set)
     for name in (ref.name for ref in proposal.leaving if ref.kind == "Resource"):
         spec = proposal.old.resources[name].spec

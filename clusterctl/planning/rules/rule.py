@@ -15,7 +15,7 @@ from specs.errors import SpecProblem
 
 
 class Entrance(StrEnum):
-    """The entry points through which a change arrives, as far as the rules distinguish them."""
+    """The ways in which a change can be submitted. A rule can exempt some of them."""
 
     APPLY = "apply"  # also plan, diff, saved plans, edit, set, the API and the console
     ROLLBACK = "rollback"
@@ -65,8 +65,9 @@ class Rule(Generic[Check]):
     """One admission rule: a row of the rule table.
 
     `check` returns its findings, or raises `SpecErrors`. A `ClusterCheck` raises `Failure` if the
-    change is valid but cannot be made now. `exempt` maps the entrances that skip the rule to the
-    reason, and `warns_only` those at which its errors are warnings.
+    change is valid but cannot be made now. `exempt` maps each entry point that skips the rule to
+    the reason. `warns_only` does the same for entry points where the rule's errors are only
+    warnings.
     """
 
     name: str

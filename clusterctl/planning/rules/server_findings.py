@@ -1,4 +1,4 @@
-"""Warns of what servers found for changed resources, beyond missing prerequisites."""
+"""Reports the servers' warnings about changed resources, other than missing prerequisites."""
 
 from collections.abc import Iterator
 

@@ -1,6 +1,7 @@
 """Requires confirmation for a change after which a running group could start on no server.
 
-It is not refused: a report may be wrong, and somebody may be about to install what is missing.
+The change is not refused, because a report may be wrong, or somebody may be about to install what
+is missing.
 """
 
 from collections.abc import Iterator, Mapping
@@ -21,7 +22,7 @@ STAYS_DOWN = "stays-down"
 
 
 def check_stays_down(change: Change) -> Iterator[Hold]:
-    """Yield a hold for each running group that the change leaves without a server."""
+    """Yield a confirmation request for each running group that no server could start afterwards."""
     proposal, records = change.proposal, change.records
     old, new = specs_of(proposal.old, 0), specs_of(proposal.new, 0)
     if old is None or new is None or not proposal.changes:
@@ -57,8 +58,10 @@ def check_stays_down(change: Change) -> Iterator[Hold]:
 
 
 def _successors(records: StoredRecords, old: Specs, new: Specs) -> list[str]:
-    """Return the new groups that take over a resource, address or disk of a running one, as after
-    a rename."""
+    """Return the new groups that reuse a resource, address or disk of a running group.
+
+    That happens when a group is renamed.
+    """
 
     def belongings(specs: Specs, group: str) -> Iterator[str]:
         for name, resource in specs.resources_of(group).items():
@@ -73,13 +76,14 @@ def _successors(records: StoredRecords, old: Specs, new: Specs) -> list[str]:
 def _distrusts_silence(change: Change, *, restarts: bool, suspect: bool) -> bool:
     """Return whether a server that did not respond is assumed unable to start the group.
 
-    The syncer asks again at every interval, so one late answer must not release a held change.
+    The rule is stricter for `clusterctl sync`, which checks again at every interval. One late
+    response must not let it apply a change that was waiting for confirmation.
     """
     return (restarts or suspect) if change.entrance is Entrance.SYNC else (restarts and suspect)
 
 
 def _with_reports(records: StoredRecords, reports: Mapping[str, ServerReadiness]) -> StoredRecords:
-    """Return the records with these reports, leaving out resources that are stopped anyway."""
+    """Return the records with these readiness reports added, omitting stopped resources."""
     stopped = {name for owned in records.groups.values() for name in owned.stopped_resources}
     relevant = {
         server: report.model_copy(
@@ -91,7 +95,10 @@ def _with_reports(records: StoredRecords, reports: Mapping[str, ServerReadiness]
 
 
 def _obstacles(snapshot: Snapshot, records: StoredRecords, group: str) -> dict[str, str]:
-    """Map each server of the group to why it could not start it, or to "" if it could."""
+    """Map each server of the group to the reason why it could not start the group.
+
+    Return "" if it could.
+    """
     owner = records.groups[group].owner if group in records.groups else None
     missing = {one.server: ", ".join(one.texts) for one in unready(group, records)}
     # The owner restarts resources in place, so it does not have to be eligible for new groups.

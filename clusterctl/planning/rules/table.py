@@ -2,7 +2,8 @@
 
 Every entry point runs every rule, unless the rule's row gives a reason to skip it.
 
-A new rule also gets a bad spec in `tests/clusterctl/web/configure/test_admission.py`.
+When adding a rule, also add a spec that violates it to
+`tests/clusterctl/web/configure/test_admission.py`.
 """
 
 from clusterctl.planning.rules.agent_rules import check_agents

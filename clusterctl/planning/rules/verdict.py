@@ -21,8 +21,10 @@ from specs.rules.check import errors_of
 
 @dataclass(frozen=True)
 class Admission:
-    """The verdict on a valid change. It may be stored if there is no `refusal` and all `holds` are
-    confirmed."""
+    """The result of the admission rules for a valid change.
+
+    The change may be stored if there is no `refusal` and the user has confirmed all `holds`.
+    """
 
     warnings: tuple[SpecProblem, ...]
     refusal: Failure | None

@@ -1,8 +1,8 @@
 """Refuses kinds, types and fields that a running agent cannot read.
 
-Such an agent refuses the whole revision and keeps its previous specs, so it would start a group
-without what was added. Agents publish what they read. For the two releases that did not,
-`released/` has the result of `specs.vocabulary.vocabulary_of` on their code.
+Such an agent would reject the whole revision and keep its previous specs, so it would start a group
+without the additions. Agents publish which fields they support. Two older releases did not, so
+`released/` lists their fields, as computed by `specs.vocabulary.vocabulary_of`.
 """
 
 import json
@@ -94,9 +94,9 @@ def _published(session: Session, records: StoredRecords) -> Vocabulary | None:
 
 
 def _assumed(session: Session) -> Vocabulary:
-    """Return the minimum that an agent is assumed to support.
+    """Return the spec fields that an agent is assumed to support if it does not publish them.
 
-    Both releases report version 0.1.0, but their features differ.
+    Both older releases report version 0.1.0, so they are told apart by their features.
     """
     if FEATURE not in session.features:
         return _released("0.1.0")
@@ -112,7 +112,7 @@ def _released(version: str) -> dict[str, set[str]]:
 
 
 def _foreign_types(specs: SpecSet) -> set[str]:
-    """Return the types in use that no release had. Somebody has installed them on the servers."""
+    """Return the third-party types that the specs use, which no release of clusterctl included."""
     fencings = (server.spec.fencing for server in specs.servers.values())
     return {
         *(f"resource/{one.spec.type}" for one in specs.resources.values()),
@@ -148,7 +148,7 @@ def _refusal(
 def _refuse_newer_forms(proposal: Proposal, records: StoredRecords) -> None:
     """Raise `Failure` (5) for a spec that an agent of the first release cannot read.
 
-    It would stay on its last revision while the other agents act on the new one.
+    That agent would keep its previous revision while the other agents act on the new revision.
     """
     older = older_agents(records)
     for name, text in proposal.texts.items() if older else ():

@@ -1,5 +1,6 @@
-"""The HTTP API, and what it shares with the pages of the console.
+"""The HTTP API, and the code that it shares with the web console.
 
-Begin with `gate`, which every request passes and which gives it a `visit`. `endpoints` lists the
-API; `live` follows the cluster; `actions` and `applying` change it, exactly `once`.
+Begin with `gate`, which checks every request and creates its context (`visit`). `endpoints` lists
+the API requests. `live` watches the cluster state. `actions` and `applying` change the cluster, and
+`once` makes those changes idempotent.
 """

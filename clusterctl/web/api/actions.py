@@ -1,4 +1,7 @@
-"""Authorises actions (`clusterctl.actions.verbs`), and submits each once, as it was planned."""
+"""Authorises actions (`clusterctl.actions.verbs`) and submits them.
+
+An action is submitted at most once, and only as it was planned.
+"""
 
 import asyncio
 from dataclasses import replace
@@ -60,7 +63,7 @@ async def plan_action(visit: Visit, action: Action) -> ActionPlan:
 async def submit(visit: Visit, action: Action, *, key: str = "", agreed: str = "") -> Submitted:
     """Submit the action once per idempotency key.
 
-    `agreed` is the digest of the plan that was shown.
+    `agreed` is the digest of the plan that the user saw. The result has the id of the operation.
     """
     visit.require(Role.OPERATOR, ANY_GROUP)
 
@@ -86,7 +89,10 @@ def require_object(cluster: ClusterState, ref: Ref) -> None:
 
 
 async def _authorised(visit: Visit, action: Action) -> Call:
-    """Return the action with the whole cluster, read with a quorum, if the caller may do it."""
+    """Check that the caller may perform the action, and return it with the cluster state.
+
+    The state is unfiltered, and is read with a quorum.
+    """
     visit.require(Role.OPERATOR, ANY_GROUP)
     connection, groups = visit.connection, visit.caller.groups
     records, head = await read_run(connection), await connection.repository.head()
@@ -134,7 +140,10 @@ def _digest(call: Call, plan: ActionPlan) -> str:
 
 
 async def _as_planned(visit: Visit, call: Call, agreed: str) -> Action:
-    """Return the action, pinned to its plan's destination. Raises if the plan is not acceptable."""
+    """Return the action with the destination server that its plan chose.
+
+    Raises an error if the plan is not acceptable.
+    """
     action, cluster, plan = call.action, call.cluster, await _plan(visit, call)
     if agreed not in ("", plan.digest):
         why = next(iter(_under_way(action, cluster)), "the cluster has changed")

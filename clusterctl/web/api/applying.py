@@ -1,4 +1,4 @@
-"""Plans and applies specs for a caller, within their rights."""
+"""Plans and applies spec changes for an API caller, after checking the caller's permissions."""
 
 import asyncio
 import json
@@ -22,7 +22,10 @@ def permit(visit: Visit, proposal: Proposal) -> None:
 
 
 def needs_password(proposal: Proposal) -> bool:
-    """Return whether something is removed, or a Listener changed, which says who may log in."""
+    """Return whether the caller must enter the password again for this change.
+
+    That is required to remove an object, and to change a Listener, which controls who may log in.
+    """
     return bool(proposal.removed) or any(name.startswith("Listener/") for name in proposal.texts)
 
 
@@ -78,7 +81,7 @@ async def apply_specs(
     message: str = "",
     confirmed: bool = False,
 ) -> int:
-    """Apply the planner's plan once for this key, and return the revision of the specs."""
+    """Apply the plan at most once per idempotency key, and return the revision of the specs."""
     visit.require(Role.EDITOR, ANY_GROUP)
 
     async def work(attempt: Attempt) -> str:

@@ -1,4 +1,4 @@
-"""Reads the body of a request, within a size and a time."""
+"""Reads the body of a request, with a size limit and a timeout."""
 
 import asyncio
 
@@ -7,7 +7,10 @@ from starlette.requests import ClientDisconnect, Request
 
 
 async def read_body(request: Request, most: int, body_s: float) -> bytes:
-    """Return the body. Raises `HTTPException` past `most` bytes or `body_s` seconds."""
+    """Return the request body.
+
+    Raises `HTTPException` if it is larger than `most` bytes, or takes more than `body_s` seconds.
+    """
     body = bytearray()
     try:
         async with asyncio.timeout(body_s):

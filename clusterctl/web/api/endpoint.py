@@ -1,6 +1,7 @@
-"""Makes a route and its OpenAPI description out of one typed function, so that they agree.
+"""Builds a route and its OpenAPI description from one typed handler function.
 
-A function takes the visit, the parameters of its path, and a model as `body` or as `query`.
+The handler takes the request context (`Visit`), the path parameters, and a model named `body` or
+`query`.
 """
 
 import inspect

@@ -122,7 +122,7 @@ class Gate:
 
 
 async def _admit(visit: Visit, request: Request) -> bytes:
-    """Make all checks, and return the body."""
+    """Check that the request may be served, and return its body."""
     path, reads = request.scope["path"], request.method in ("GET", "HEAD")
     if path not in PUBLIC and not path.startswith(_PUBLIC_FOLDERS):
         await visit.recognise(or_old=reads or path == "/logout")
@@ -159,7 +159,7 @@ async def _check_origin(visit: Visit, request: Request) -> None:
 
 
 def _proof(visit: Visit) -> str:
-    """Return the key or pass that a redirect within the console must carry, or ""."""
+    """Return the session key or URL token that a redirect within the console must carry, or ""."""
     if visit.lacks_key and session_key.is_pass(visit.in_address):
         # A public page reads no session. After a handover, the browser has no other copy yet.
         return visit.in_address

@@ -1,4 +1,7 @@
-"""Follows the cluster with one watch for all clients, and only while there are any."""
+"""Keeps the cluster state current with one store watch that all clients share.
+
+The watch runs only while there are clients.
+"""
 
 import asyncio
 from collections.abc import Callable, Hashable, Mapping
@@ -42,9 +45,10 @@ _T = TypeVar("_T")
 
 @dataclass(frozen=True, eq=False)
 class View:
-    """The cluster at one `revision` of the store. From `stale_since` on, it may be out of date.
+    """The cluster state at one `revision` of the store.
 
-    `event_revisions` has the revision of each event, by its id.
+    `stale_since` is the time since which the state may be out of date. `event_revisions` maps event
+    ids to their store revisions.
     """
 
     cluster: ClusterState
@@ -81,7 +85,7 @@ class View:
 
 
 class _Copy:
-    """The watched keys. The specs are read from here as from a store, which needs no quorum."""
+    """A local copy of the watched keys, from which the specs can be read without a quorum."""
 
     def __init__(self, items: Mapping[str, KeyValue]) -> None:
         self._items = dict(items)
@@ -95,7 +99,7 @@ class _Copy:
 
 
 class _Follower:
-    """One watch, from the first client to some time after the last."""
+    """One store watch. It starts with the first client, and stops a while after the last leaves."""
 
     def __init__(
         self, connection: Connection, types: TypeCatalogue, on_silence: Callable[[bool], None]
@@ -208,7 +212,10 @@ class _Follower:
 
 
 class Live:
-    """Provides the newest view. `on_silence` is told whether the store has stopped responding."""
+    """Provides the newest view of the cluster.
+
+    The callback `on_silence` is told whether the store has stopped responding.
+    """
 
     def __init__(
         self, connection: Connection, types: TypeCatalogue, on_silence: Callable[[bool], None]

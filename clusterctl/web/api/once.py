@@ -1,8 +1,8 @@
-"""Makes a change idempotent, however often and to whichever servers its request is sent.
+"""Makes a change idempotent, even if its request is repeated or sent to several servers.
 
-The functions of the commands do the work, on a store that adds a receipt and the audit's entry to
-their decisive write. So a server that dies leaves either all three or none. What happens outside
-the store has its receipt first, see `Attempt.begin`.
+The write that commits the change also stores a receipt and an audit entry, in one transaction. So a
+server crash leaves either all three or none. For a step outside the store, the receipt is stored
+first; see `Attempt.begin`.
 """
 
 import secrets
@@ -25,7 +25,10 @@ TURNS = 5
 
 
 class Receipt(Kept):
-    """access/receipts/<digest of caller and key>: the request and its result."""
+    """The stored record of a request and its result.
+
+    Its key is access/receipts/<digest of the caller and the idempotency key>.
+    """
 
     asked: str
     result: str
@@ -37,7 +40,11 @@ class _Overtaken(Exception):
 
 
 class Attempt:
-    """One attempt at a change. Its reads are valid only if nobody else has had a `turn` since."""
+    """One attempt to make a change.
+
+    The attempt fails if another request for the same target was stored meanwhile. `turn` is the
+    comparison that detects this.
+    """
 
     def __init__(self, visit: Visit, key: str, asked: str, turn: Unchanged) -> None:
         self._visit, self._key, self._asked, self._turn = visit, key, asked, turn
@@ -59,7 +66,7 @@ class Attempt:
         self.has_begun, self._compares = True, (Unchanged(self._key, done.revision),)
 
     def connection(self, prefix: str, result: Callable[[Put], str]) -> Connection:
-        """Return a connection whose first write under `prefix` is the decisive one."""
+        """Return a connection that stores the receipt with its first write under `prefix`."""
         real, attempt = self._visit.connection, self
 
         class Recording:
@@ -97,9 +104,10 @@ class Attempt:
 async def once(
     visit: Visit, key: str, asked: str, target: str, work: Callable[[Attempt], Awaitable[str]]
 ) -> tuple[str, bool]:
-    """Return the result of the work, and whether an earlier request with this key had done it.
+    """Run `work` at most once per idempotency key.
 
-    `asked` is the whole request as text. Without a key, each request is a new one.
+    Return its result, and whether that result comes from an earlier request with the same key.
+    `asked` is the whole request as text. Without a key, every request counts as new.
     """
     if len(key) > MAX_KEY_LENGTH:
         raise Failure(f"an idempotency key has at most {MAX_KEY_LENGTH} characters", ExitCode.USAGE)

@@ -29,7 +29,10 @@ _BY_CODE = {
 
 
 class Problem(Model):
-    """Why a request failed: `code` for programs, `error` for people, and the `next` command."""
+    """The body of an error response.
+
+    `code` is for programs, `error` is the message for people, and `next` suggests a command.
+    """
 
     code: str
     error: str
@@ -37,7 +40,7 @@ class Problem(Model):
 
 
 def failure_of(error: Exception) -> tuple[Failure, int]:
-    """Return what an error means, and its status."""
+    """Convert an exception to a `Failure`, and return it with its HTTP status code."""
     if isinstance(error, HTTPException):
         is_missing, text = error.status_code == 404, error.detail
         return NotFound(text) if is_missing else Failure(text, ExitCode.USAGE), error.status_code

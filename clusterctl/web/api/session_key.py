@@ -1,11 +1,12 @@
-"""Splits the secret of a browser's session, so that its cookie alone is no session.
+"""Splits a browser's session secret in two, so that the cookie alone cannot authenticate.
 
-Browsers send a cookie to every port of its host. So the cookie gets only one half, and the other,
-the key, stays where only the console's own origin reads it: see `console/static/session.js`.
+Browsers send a cookie to every port of its host. So the cookie holds only one half. The other half,
+the session key, is stored where only the console's origin can read it: see
+`console/static/session.js`.
 
-Scripts send the key in a header. An address cannot have one, and proxies log addresses, so it has a
-pass instead (`access.passes`). Only a browser without scripts has the key itself there. The gate
-takes either from the query before any page sees it.
+Scripts send the key in a header. URLs are logged by proxies, so they carry a short-lived token
+instead (`access.passes`). Only a browser without JavaScript puts the key itself in URLs. The gate
+removes the key or token from the query before any page sees it.
 """
 
 import re
@@ -21,7 +22,7 @@ _HALF = re.compile(r"[0-9a-f]{32}\.[0-9a-f]{32}")
 
 
 def split(secret: str) -> tuple[str, str]:
-    """Return the cookie and the key."""
+    """Split a session secret, and return its two halves: the cookie value and the session key."""
     return secret[:-_LENGTH], secret[-_LENGTH:]
 
 
@@ -34,7 +35,7 @@ def is_pass(given: str) -> bool:
 
 
 def take_key(query: str) -> tuple[str, str]:
-    """Return the key or pass in a query, or "", and the query without it."""
+    """Split a query string into its session key or URL token ("" if none) and the rest."""
     found = _PARAMETER.findall(query)
     return (found[-1], _PARAMETER.sub("", query).removeprefix("&")) if found else ("", query)
 
@@ -45,21 +46,27 @@ def with_key(address: str, key: str) -> str:
 
 
 def opens_page(request: HTTPConnection) -> bool:
-    """Return whether a browser navigates. Programs with a cookie jar do not ask for HTML."""
+    """Return whether the request comes from a browser that opens a page.
+
+    Other programs that send cookies do not ask for HTML.
+    """
     is_api = request.scope["path"].startswith("/api/")
     return not is_api and "text/html" in request.headers.get("accept", "")
 
 
 def is_browser(request: HTTPConnection) -> bool:
-    """Return whether a browser sent the request, even without navigating.
+    """Return whether a browser sent the request, for a page or for anything else.
 
-    Another page can make a browser log in at a provider through an image.
+    This includes images, because a foreign page can use an image to start a single sign-on login.
     """
     return opens_page(request) or request.headers.get("user-agent", "").startswith("Mozilla/")
 
 
 def key_of_referrer(request: HTTPConnection) -> str:
-    """Return the key of the previous page. Without scripts it stays in each page's address."""
+    """Return the session key in the URL of the referring page.
+
+    A browser without JavaScript keeps the key in the URL of every page.
+    """
     try:
         return take_key(urlsplit(request.headers.get("referer", "")).query)[0]
     except ValueError:

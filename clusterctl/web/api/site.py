@@ -1,4 +1,4 @@
-"""Holds what all requests to one process share."""
+"""Holds the state that all requests to one HTTP process share."""
 
 import asyncio
 from collections import Counter

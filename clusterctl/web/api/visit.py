@@ -1,4 +1,4 @@
-"""Gives a request's handler the caller, their rights, and the cluster as they may see it."""
+"""Provides the context of a request: the caller, their permissions, and what they may see."""
 
 import re
 import secrets
@@ -45,10 +45,9 @@ KNOWN_S = 365 * 86400
 class Visit:
     """The context of one request.
 
-    `cookie` is empty unless the caller was authenticated by a session.
-
-    It is the whole secret. A browser has it in two halves, and `key` is the second one.
-    `in_address` is what the query had for it: a pass, or the key itself.
+    `cookie` is the whole session secret, or empty if the caller has no session. A browser holds
+    that secret in two halves, and `key` is the second half. `in_address` is the session key or URL
+    token from the query string.
     """
 
     site: Site
@@ -111,7 +110,7 @@ class Visit:
         await self.auditor.note(action, target, detail)
 
     async def note_refusal(self, reason: str, name: str = "") -> None:
-        """Audit that this request was refused, unless its client has too many refusals."""
+        """Record this refused request in the audit log, unless its client was refused too often."""
         with suppress(TooOften):
             self.site.refusals.take(f"{self.caller.name} {self.client}")
             caller, scope = replace(self.caller, name=name or self.caller.name), self.http.scope
@@ -123,9 +122,10 @@ class Visit:
         return (await self.site.live.view()).seen_by(self.caller)
 
     async def views(self) -> AsyncGenerator[View, None]:
-        """Yield the view now, at each change and every few seconds, while the caller's rights last.
+        """Yield the cluster view now, after each change, and every few seconds.
 
-        Nothing is queued: who reads slowly gets the newest view next.
+        The iteration stops when the caller loses permission. Views are not queued: a slow reader
+        gets the newest one.
         """
         self.require(Role.VIEWER, ANY_GROUP)
         clock, caller = self.connection.clock, self.caller
@@ -145,7 +145,10 @@ class Visit:
         return {server: url for server, url in found.items() if server != self.site.server}
 
     async def recognise(self, *, or_old: bool) -> None:
-        """Authenticate the caller. Raises `NotLoggedIn`. `or_old` is for read-only requests."""
+        """Authenticate the caller. Raises `NotLoggedIn`.
+
+        `or_old` accepts records that were read without a quorum, and is for read-only requests.
+        """
         site, peer = self.site, self.http.scope.get("state", {})
         scheme, _, token = self.http.headers.get("authorization", "").partition(" ")
         if scheme.lower() == "bearer":
@@ -181,7 +184,7 @@ class Visit:
             raise
 
     async def log_in(self, session: Session) -> None:
-        """Begin a session. The answer must then get its cookie, by `set_cookie`."""
+        """Begin a session. Afterwards, `set_cookie` must add the session cookie to the response."""
         sessions, login = self.site.sessions, self.listener.login
         self.caller = await sessions.rights(session, login)
         entry = await self.auditor.entry("login", kind="login")
@@ -191,7 +194,10 @@ class Visit:
             await remember(self.site.vault, session.name, address_mark(self.client))
 
     async def remember_browser(self, response: Response) -> Response:
-        """Give a browser that has just logged in the cookie by which it is known from now on."""
+        """After a login, set a cookie that identifies this browser at later logins.
+
+        Return the response with that cookie.
+        """
         name, value = self.cookie_name("browser"), self._browser or secrets.token_hex(16)
         await remember(self.site.vault, self.caller.name, browser_mark(value))
         secure = self.http.scope["scheme"] == "https"
@@ -209,7 +215,11 @@ class Visit:
             await self.site.sessions.end(cookie, await self.auditor.entry("logout", kind="login"))
 
     def cookie_name(self, purpose: str = "session") -> str:
-        """Name a cookie. Browsers share cookies among all ports of a host, as of SSH tunnels."""
+        """Return the name of the cookie for this purpose.
+
+        The name must be distinct, because browsers share cookies among all ports of a host, such as
+        several SSH tunnels.
+        """
         prefix = "__Host-" if self.http.scope["scheme"] == "https" else ""
         return f"{prefix}{purpose}-{self.connection.settings.cluster}-{self.listener.port}"
 
@@ -227,13 +237,13 @@ class Visit:
         return self.caller.method in (Method.PASSWORD, Method.PAM)
 
     async def needs_password(self) -> bool:
-        """Return whether a form that fences, deletes or changes accounts should ask for it."""
+        """Return whether forms that fence, delete or change accounts need a password field."""
         return self.has_password and not await self.site.sessions.is_confirmed(self.cookie)
 
     async def confirm(self, password: str) -> None:
         """Check the caller's password again.
 
-        A caller who logged in by link gives a new link instead.
+        A caller who logged in with a one-time link enters a new link instead of a password.
         """
         try:
             if self.has_password:
@@ -260,7 +270,7 @@ class Visit:
             raise PasswordNeeded("this needs a fresh login")
 
     async def accounts(self) -> Accounts:
-        """Return the accounts to change them, which needs an admin and their password."""
+        """Return the account manager. The caller must be an admin who authenticated recently."""
         self.require(Role.ADMIN)
         await self.require_password()
         self.site.changes.take(self.caller.name)

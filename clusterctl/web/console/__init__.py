@@ -1,6 +1,8 @@
-"""The console: HTML pages that show the same records and call the same functions as the commands.
+"""The web console: HTML pages that use the same records and functions as the commands.
 
-Begin with `app`, which lists the pages. A page is one module with `ROUTES`, and its template beside
-it; `frame` has what all pages share, `static` what browsers load. This folder may import the rest
-of `clusterctl`. Only the HTTP process imports it, when somebody first asks for a page.
+Begin with `app`, which lists the pages. Each page is a module with `ROUTES`, next to its template.
+`frame` has the code that all pages share, and `static` has the files for browsers.
+
+This package may import the rest of `clusterctl`. Only the HTTP process imports it, at the first
+request for a page.
 """

@@ -36,7 +36,10 @@ class _Stale(BaseModel):
 
 
 class Status(BaseModel):
-    """What is used of `status -o json`, which may come from another version."""
+    """The fields that the console uses from another cluster's `status -o json`.
+
+    That cluster may run a different version.
+    """
 
     cluster: str
     state: Literal["ok", "degraded", "critical"]
@@ -49,7 +52,10 @@ class Status(BaseModel):
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """What is known of a cluster. Without a status and without errors it is still being asked."""
+    """The last known status of another cluster.
+
+    If there is neither a status nor an error, the request is still in progress.
+    """
 
     name: str
     url: str
@@ -65,7 +71,7 @@ class Report:
 
 
 class _NoStatus(Exception):
-    """Why a server gave no status. The text never has the token in it."""
+    """A server returned no status. The message says why, and never contains the API token."""
 
 
 class OtherCluster:
@@ -86,7 +92,10 @@ class OtherCluster:
         return self._report if age_s < FRESH_S else Report(self._spec.name, self._report.url)
 
     async def _refresh(self) -> None:
-        """Ask the server that answered last, and the others if it gives no live status soon."""
+        """Fetch the status from the server that answered last.
+
+        If that server does not return a current status soon, ask the other servers too.
+        """
         last, name = self._report, self._spec.name
         urls = sorted(self._spec.urls, key=lambda url: url != last.url)
         tries = [asyncio.create_task(self._ask(u, n * HEAD_START_S)) for n, u in enumerate(urls)]

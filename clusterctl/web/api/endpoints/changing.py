@@ -1,4 +1,4 @@
-"""Takes operations and specs: first for their plan, then to carry them out."""
+"""The API endpoints that plan and submit operations, and that plan and apply specs."""
 
 import asyncio
 from dataclasses import replace
@@ -27,7 +27,11 @@ _EXAMPLE = "{apiVersion: clusterctl/v1, kind: Group, metadata: {name: db}, spec:
 
 
 class AgreedAction(Action):
-    """An action. With `agreed`, the digest of its plan, it is refused if that has changed."""
+    """An action to submit.
+
+    `agreed` is the digest of its plan. If it is given, the action is refused when the plan has
+    changed.
+    """
 
     agreed: str = ""
 
@@ -48,15 +52,18 @@ class Specs(Model):
 
 
 class AgreedSpecs(Specs):
-    """Specs to apply. `agreed`, the digest of their plan, is required if that has
-    `needsConfirmation`, and to prune more than half of all objects."""
+    """Specs to apply.
+
+    `agreed` is the digest of their plan. It is required if the plan has `needsConfirmation`, or
+    prunes more than half of all objects.
+    """
 
     message: str = Field(default="", max_length=500)
     agreed: str = ""
 
 
 class SpecsPlan(Model, extra="allow"):
-    """All of `clusterctl plan -o json`, and the `digest` to agree to."""
+    """The output of `clusterctl plan -o json`, plus the `digest` to send as `agreed`."""
 
     revision: int
     changes: list[dict[str, Any]]

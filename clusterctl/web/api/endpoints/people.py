@@ -1,4 +1,4 @@
-"""Serves sessions, users, tokens and the audit."""
+"""The API endpoints for sessions, users, tokens and the audit log."""
 
 from pydantic import Field
 
@@ -26,7 +26,10 @@ class Credentials(Confirmation):
 
 
 class Me(Model):
-    """The caller. With a session, all requests but GET need `csrf` as X-CSRF-Token."""
+    """The authenticated caller.
+
+    With a session, every request except GET must send `csrf` in the header X-CSRF-Token.
+    """
 
     name: str
     role: Role
@@ -71,7 +74,10 @@ async def get_me(visit: Visit) -> Me:
 
 
 async def confirm(visit: Visit, body: Confirmation) -> Me:
-    """Give the password again. For five minutes the session may then fence and delete."""
+    """Confirm the password.
+
+    The session may then fence servers and delete objects for five minutes.
+    """
     await visit.confirm(body.password)
     return await get_me(visit)
 

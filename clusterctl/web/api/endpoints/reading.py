@@ -1,4 +1,7 @@
-"""Answers what `status`, `get`, `why`, `events` and `schema` print as JSON."""
+"""The read-only API endpoints.
+
+They return the same JSON as the commands `status`, `get`, `why`, `events` and `schema`.
+"""
 
 import asyncio
 from typing import Any, Literal
@@ -26,21 +29,24 @@ _OPEN_KINDS = ("Cluster", "ServerGroup", "Group", "Operation")
 
 
 class Stale(Model):
-    """Since when the store has not confirmed what is shown, and why."""
+    """The time since which the data may be out of date, and the reason."""
 
     since: str | None
     reason: str
 
 
 class Seen(Model):
-    """`storeRevision` is where to begin a watch. `stale` is null while the store has a quorum."""
+    """How current a response is.
+
+    A watch can start from `storeRevision`. `stale` is null while the store has a quorum.
+    """
 
     store_revision: int
     stale: Stale | None
 
 
 class Status(Seen, extra="allow"):
-    """All of `clusterctl status -o json`. While it is stale, `state` is critical."""
+    """The output of `clusterctl status -o json`. `state` is critical while the data is stale."""
 
     cluster: str
     state: Literal["ok", "degraded", "critical"]
@@ -52,7 +58,10 @@ class Status(Seen, extra="allow"):
 
 
 class Object(Model):
-    """An object as in `clusterctl get -o json`. Only who may edit it gets all of `spec`."""
+    """An object as in `clusterctl get -o json`.
+
+    `spec` is complete only for callers who may edit the object.
+    """
 
     api_version: str
     kind: str
@@ -62,7 +71,7 @@ class Object(Model):
 
 
 class OneObject(Object, Seen):
-    """An object, and for its editors the `yaml` and the script `files` as they were applied."""
+    """One object. Callers who may edit it also get its `yaml` and script `files`, as applied."""
 
     yaml: str | None = None
     files: dict[str, str] | None = None
@@ -108,7 +117,10 @@ def seen(view: View) -> dict[str, Any]:
 
 
 def object_json(caller: Caller, cluster: ClusterState, ref: Ref) -> dict[str, Any]:
-    """Return an object. Commands, variables and scripts often hold what is not for everybody."""
+    """Return an object as JSON, with only the fields that the caller may see.
+
+    Commands, variables and scripts often contain confidential values.
+    """
     found = document(cluster, ref)
     if ref.kind in _OPEN_KINDS or caller.may(Role.EDITOR, group_of(cluster.specs, ref.short)):
         return found
@@ -156,7 +168,7 @@ async def explain_object(visit: Visit, kind: str, name: str) -> Explanation:
 
 
 async def get_operation(visit: Visit, name: str, query: Waiting) -> OneObject:
-    """Show an operation, at once or when it has ended."""
+    """Show an operation, optionally after waiting for it to finish."""
 
     def is_known(view: View) -> bool:
         return name in view.seen_by(visit.caller).cluster.records.operations

@@ -23,10 +23,11 @@ class WatchQuery(Model):
 
 
 async def watch(visit: Visit, query: WatchQuery) -> StreamingResponse:
-    """Follow objects and events.
+    """Stream changes of objects, and new events.
 
-    `snapshot` has all objects; then come `changed`, `deleted` and `event`.
-    `synced` ends a batch. Its id resumes the stream on any server, as `since` or Last-Event-ID.
+    The first message, `snapshot`, has all objects. It is followed by `changed`, `deleted` and
+    `event` messages. A `synced` message marks the end of a batch. To resume the stream on any
+    server, send the id of that message as `since` or Last-Event-ID.
     """
     last = visit.http.headers.get("last-event-id") or query.since
     since = WatchQuery.model_validate({"since": last}).since

@@ -1,4 +1,4 @@
-"""The pages that log in and out, and the settings: own account, users, tokens and audit.
+"""The pages for login, logout, the caller's account, users, tokens and the audit log.
 
 Begin with `login`. The rules are in `clusterctl.access`; these pages only call them.
 """

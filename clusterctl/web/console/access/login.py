@@ -1,4 +1,4 @@
-"""Logs a browser in: by password, one-time link, provider, or the ticket of another server."""
+"""Logs a browser in by password, one-time link, single sign-on, or another server's ticket."""
 
 import re
 import secrets
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 def refusal_page(request: Request, failure: Failure, status: int) -> Response:
-    """Answer a request that failed; where a login or the password would help, ask for it."""
+    """Return the error page for a failed request, or a login or password form if needed."""
     visit, path = visit_of(request), request.scope["path"]
     here = local_path(
         f"{quote(path)}?{request.scope['query_string'].decode('latin-1')}".rstrip("?")
@@ -75,10 +75,11 @@ async def _login(request: Request) -> Response:
 
 
 def _to_own_host(request: Request) -> Response | None:
-    """Send a browser that opens `clusterctl console` at 127.0.0.1 to a random name of localhost.
+    """Redirect a browser from 127.0.0.1 to a random subdomain of localhost; None if not needed.
 
-    Every local program with a port would get the cookie of 127.0.0.1, but not that of a name which
-    only this browser knows. Chromium and Firefox resolve such names themselves; others may not.
+    This protects the cookie of `clusterctl console`. A cookie for 127.0.0.1 would be sent to every
+    local program that listens on a port. Chromium and Firefox resolve such subdomains themselves;
+    other browsers may not.
     """
     resolves = re.search(r"Chrome/|Firefox/", request.headers.get("user-agent", ""))
     is_shared = request.url.hostname in ("127.0.0.1", "localhost")

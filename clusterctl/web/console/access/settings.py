@@ -1,4 +1,4 @@
-"""Shows and changes the caller's own account, and for admins the users, tokens and audit."""
+"""The settings pages: the caller's account and, for admins, users, tokens and the audit log."""
 
 from collections.abc import Awaitable, Callable
 from typing import Any
@@ -29,7 +29,7 @@ _Show = Callable[[Visit], Awaitable[dict[str, Any]]]
 
 
 def _page(path: str, name: str, show: _Show, submit: _Submit | None = None) -> Route:
-    """Return the route of a page that is shown again, with its input, if its form is invalid."""
+    """Return the route of a settings page. An invalid form is shown again with its input."""
 
     async def answer(request: Request) -> Response:
         visit, status = visit_of(request), 200

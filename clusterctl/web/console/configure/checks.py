@@ -23,7 +23,10 @@ _PASSING = ("W0626", "W0629")
 
 
 def load_edits(edits: Edits, types: TypeCatalogue) -> tuple[SpecSet, list[SpecProblem]]:
-    """Return the objects that are valid by themselves, and the problems of the others."""
+    """Parse the edits.
+
+    Return the individually valid objects, and the problems of the invalid ones.
+    """
     valid, problems = list[LoadedObject](), list[SpecProblem]()
     for name, content in ((name, edit.new) for name, edit in edits.items() if edit.new):
         try:
@@ -66,7 +69,7 @@ def token_of(*seen: object) -> str:
 
 
 def consequences(plan: Plan) -> object:
-    """Return what a plan says will happen, without its sentences, which may hold times."""
+    """Return the effects of a plan without their descriptions, which may contain changing times."""
     effects = [(e.group, e.kind, e.stops_on, e.starts_on, e.resources) for e in plan.effects]
     warnings = sorted((w.file, w.path, w.code) for w in plan.warnings if w.code not in _PASSING)
     return effects, plan.stops, plan.holds, len(plan.stays_down), warnings
@@ -74,9 +77,10 @@ def consequences(plan: Plan) -> object:
 
 @dataclass(frozen=True)
 class Review:
-    """A change as it is shown before it is made. With errors or conflicts it has no `plan`.
+    """A change as it is presented for review before it is applied.
 
-    `conflicts` are the changes that others have applied to the same objects.
+    `conflicts` are changes that others have applied to the same objects. `plan` is None if there
+    are errors or conflicts.
     """
 
     edits: Edits
@@ -102,7 +106,7 @@ class Review:
 
     @property
     def taken_over(self) -> Mapping[str, str]:
-        """Map the objects that would get another source to their present one."""
+        """Map each object whose source this change would replace to its current source."""
         own = self.plan.request.source if self.plan else ""
         return {name: source for name, source in self.sources.items() if source != own}
 

@@ -38,7 +38,10 @@ _WITH_LOCAL_USER = ("resource/application", "resource/job", "monitor/custom")
 
 
 def kinds_for(topic: str, path: Path) -> tuple[str, str]:
-    """Return the kinds of choices for the keys and for the values of a field; "" for none."""
+    """Return which kind of suggestions to offer for a field's keys, and which for its values.
+
+    "" means that there are no suggestions.
+    """
     key = str(path[-1]) if path and "watchdog" not in path else ""
     if key == "addresses":
         return ("network", "address") if topic == "Server" else ("Server", "")
@@ -60,13 +63,16 @@ def in_specs(refs: Iterable[str], networks: Mapping[str, str]) -> Choices:
 
 @dataclass(frozen=True)
 class Scan:
-    """What each server has answered. Nothing is known of the `silent` ones."""
+    """The servers' responses to a query. `silent` lists the servers that did not respond."""
 
     answers: Mapping[str, Choices]
     silent: tuple[str, ...]
 
     def merged(self) -> Choices:
-        """Return all values. The remark names the servers, unless all have the value."""
+        """Return the values found on any server.
+
+        A value that only some servers have gets a remark that names those servers.
+        """
         found: Choices = defaultdict(dict)
         for answer in self.answers.values():
             for kind, values in answer.items():

@@ -1,7 +1,7 @@
-"""Keeps the changes that a person has saved but not applied, and their place in the wizard.
+"""Stores drafts: a user's saved but unapplied changes, and their progress in the wizard.
 
-Each account has one draft. It lies in the store, so it outlasts sessions and servers. It
-ends when its author loses any of the rights that it was saved with.
+Each account has one draft. It is kept in the store, so it survives a logout or a server failure. It
+is discarded when its author loses a permission that they had when saving it.
 """
 
 from collections.abc import Callable, Mapping
@@ -26,8 +26,12 @@ _BYTES_A_CHANGE = 32 * 1024
 
 
 class Draft(Kept):
-    """`group` is the group of the wizard, and `unprotected` the failed checks that were accepted
-    there. `role` and `groups` are its author's; a draft of an older version has none."""
+    """A user's saved but unapplied changes.
+
+    `group` is the group being set up in the wizard. `unprotected` lists the failed checks that the
+    user accepted there. `role` and `groups` are the author's permissions; drafts of older versions
+    lack them.
+    """
 
     edits: dict[str, Edit] = Field(default_factory=dict)
     step: int = 1
@@ -47,11 +51,14 @@ class Draft(Kept):
         return self.but(edits={name: one for name, one in found.items() if one.old != one.new})
 
     def without(self, edits: Edits) -> Self:
-        """Drop these edits, unless another window has changed them since."""
+        """Return the draft without these edits.
+
+        Edits that another window has changed since are kept.
+        """
         return self.but(edits={n: one for n, one in self.edits.items() if edits.get(n) != one})
 
     def pending(self, stored: StoredSet) -> dict[str, Edit]:
-        """Return the edits whose result the cluster does not have."""
+        """Return the edits that would still change the stored specs."""
         edits = sorted(self.edits.items())
         return {name: one for name, one in edits if one.new != Content.of(stored.objects.get(name))}
 

@@ -1,7 +1,7 @@
-"""The page of one object: its form beside its YAML.
+"""The editor page for one object, which shows a form next to the YAML.
 
-The page carries all of its state, so any server can answer the next request: `opened` is the object
-as it was when the page was opened, and `shown` the text from which the form was made.
+The page carries all of its state, so any server can answer the next request. `opened` is the object
+as it was when the page was opened. `shown` is the text from which the form was built.
 """
 
 from dataclasses import replace
@@ -123,7 +123,10 @@ async def _page(
 
 
 async def server_choices(space: Workspace) -> Response:
-    """Serve the servers' choices in a separate request, so that no form waits for a slow server."""
+    """Serve the form suggestions that come from the servers, such as their disks.
+
+    This is a separate request, so that no form waits for a slow server.
+    """
     space.count_inquiry()
     scan = await scan_servers(space.connection, space.records.sessions)
     silent = sorted(space.applied.servers.keys() - scan.answers.keys())

@@ -1,8 +1,8 @@
 """Edits a folder of specs with the console's forms, without a cluster.
 
-There are no accounts: it serves one person on 127.0.0.1, with that person's rights to the files.
-Each address begins with a secret, which keeps out other users and other sites. A cookie would also
-go to the other ports of this host.
+There are no accounts: the editor serves one user on 127.0.0.1, with that user's file permissions.
+Each URL begins with a secret, which keeps out other users and other sites. A cookie is not used,
+because browsers would also send it to other ports of this host.
 """
 
 import asyncio
@@ -52,7 +52,10 @@ _HEADERS = {
 
 
 class FolderEditor:
-    """Reads the files for each request, so that a text editor can be used beside it."""
+    """A web editor for a folder of specs.
+
+    It rereads the files for each request, so a text editor can be used at the same time.
+    """
 
     def __init__(self, directory: Path, types: TypeCatalogue) -> None:
         self._directory, self._types = directory, types

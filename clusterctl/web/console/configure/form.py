@@ -1,7 +1,7 @@
-"""Makes the form of an object out of its JSON Schema, and puts what was typed into its text.
+"""Builds an object's form from its JSON Schema, and writes the input back into its YAML.
 
-The text is the only state. A form shows what is written in it, never a default, and only the
-fields that somebody changed are written back.
+The YAML text is the only state. A form shows the values in that text, never defaults. Only the
+fields that the user changed are written back.
 """
 
 import json
@@ -46,8 +46,11 @@ class Shape(StrEnum):
 
 @dataclass(frozen=True)
 class Field:
-    """One place in an object. `value` is what the text has there, and `entry` the schema of a
-    single value. A `removable` section means something even while it is empty."""
+    """One field of an object's form.
+
+    `value` is its value in the YAML, and `entry` is the schema of a single value. A `removable`
+    section has an effect even when it is empty.
+    """
 
     path: Path
     shape: Shape
@@ -76,7 +79,7 @@ class Field:
 
     @property
     def options(self) -> list[str]:
-        """Return all values that the field takes, or none if it takes others too."""
+        """Return the field's allowed values, or an empty list if they are not a fixed set."""
         truths = (True, False) if self.entry.get("type") == "boolean" else ()
         return [as_typed(one) for one in self.entry.get("enum", truths)]
 
@@ -105,7 +108,10 @@ class Field:
             yield from child.walk()
 
     def read(self, texts: Sequence[str]) -> Any:
-        """Return the value that the inputs mean; None if they are empty. Raises `EditError`."""
+        """Parse the form inputs into the field's value; None if they are empty.
+
+        Raises `EditError`.
+        """
         if self.shape is Shape.PAIRS:
             pairs = [pair for pair in zip(texts[::2], texts[1::2], strict=False) if any(pair)]
             found = {key.strip(): self._one(text) for key, text in pairs}
@@ -136,7 +142,7 @@ def topic_of(data: Any) -> str:
 
 
 def addable(types: TypeCatalogue) -> list[str]:
-    """Return the topics of which a new object can be made."""
+    """Return the schema topics, such as `Group`, for which new objects can be created."""
     return [one for one in topics(types) if not one.startswith(("fence/", *_TYPED_KINDS))]
 
 
@@ -216,7 +222,7 @@ def _shape(schema: Schema) -> tuple[Shape, Schema]:
 
 
 def _fits(shape: Shape, value: Any) -> bool:
-    """Return whether inputs can show the value, and give it back unchanged."""
+    """Return whether form inputs of this shape can represent the value without changing it."""
     if value is None:
         return True
     if shape is Shape.VALUE:
@@ -231,7 +237,7 @@ def _fits(shape: Shape, value: Any) -> bool:
 
 
 def _fence_device(device: Any, types: TypeCatalogue) -> Schema:
-    """Return the schema that the device's own `type` chooses, with that type as a choice."""
+    """Return the schema for a fence device's `type`, with the `type` field as a selection."""
     own: Schema = {}
     with suppress(UnknownTopic):
         own = schema_of(f"fence/{value_at(device, ('type',))}", types)
@@ -241,9 +247,9 @@ def _fence_device(device: Any, types: TypeCatalogue) -> Schema:
 
 
 def filled(text: str, form: Field, posted: Posted) -> tuple[str, dict[str, str]]:
-    """Write each field that differs from what the form showed, then press its `add` or `remove`.
+    """Write the changed form fields into the YAML text, then apply an `add` or `remove` button.
 
-    Return the text, and by field why it could not be written.
+    Return the new text, and an error message for each field that could not be written.
     """
     refused, fields = {}, {field.name: field for field in form.walk()}
     inputs = (Shape.VALUE, Shape.LIST, Shape.PAIRS)
@@ -272,7 +278,7 @@ def _as_shown(field: Field) -> Any:
 
 
 def _tidied(text: str, field: Field, fields: Mapping[str, Field]) -> str:
-    """Remove the section of a field if nothing is left in it."""
+    """Return the text without the field's parent section, if that section is now empty."""
     section = fields[path_text(field.path[:-1])]
     stays = section.required or section.removable or len(section.path) < 2
     if stays or value_at(data_of(text), section.path) != {}:

@@ -1,4 +1,4 @@
-"""Lists the objects as they would be with a draft, also those that are not valid yet."""
+"""Lists the objects as they would be after applying a draft, including invalid ones."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -14,8 +14,11 @@ _SHOWN = ("type", "group", "target")
 
 @dataclass(frozen=True)
 class Row:
-    """`parent` is the group of a resource or the target of a monitor, as "Kind/name". `change` is
-    "added", "changed", "removed" or ""."""
+    """One object in the list of objects.
+
+    `parent` is the group of a resource or the target of a monitor, as "Kind/name". `change` is
+    "added", "changed", "removed" or "".
+    """
 
     ref: ObjectRef
     type: str
@@ -41,7 +44,10 @@ def rows_of(applied: SpecSet, edits: Edits) -> list[Row]:
 
 
 def family_of(name: str, rows: Iterable[Row]) -> list[Row]:
-    """Return an object with its resources and their monitors, which `rows_of` lists after it."""
+    """Return the rows of an object, its resources and their monitors.
+
+    `rows` must be in the order that `rows_of` returns.
+    """
     found: dict[str, Row] = {}
     for row in rows:
         if name in (str(row.ref), row.parent) or row.parent in found:

@@ -1,4 +1,4 @@
-"""The page of all objects, and what is done there: remove, undo, import and download."""
+"""The page that lists all objects, with the actions remove, undo, import and download."""
 
 import io
 import zipfile
@@ -31,7 +31,7 @@ async def show(space: Workspace) -> Response:
 
 
 async def change(space: Workspace) -> Response:
-    """Remove an object with all that belongs to it, or undo its change."""
+    """In the draft, remove an object with its resources and monitors, or undo the object's edit."""
     if name := space.value("remove"):
         await space.save({str(row.ref): None for row in family_of(name, space.rows)})
     elif name := space.value("undo"):
@@ -43,7 +43,7 @@ async def change(space: Workspace) -> Response:
 
 
 async def paste(space: Workspace) -> Response:
-    """Take objects into the draft as `clusterctl apply -f -` would read them."""
+    """Add pasted YAML to the draft, parsed as by `clusterctl apply -f -`."""
     if not space.posted:
         return space.page("configure/paste.html", problems=())
     try:
@@ -64,8 +64,10 @@ async def download(space: Workspace) -> Response:
 
 
 def as_download(name: str, contents: Mapping[str, Content]) -> Response:
-    """Return one YAML file, or an archive if there are scripts. Scripts of different objects may
-    have the same name, so there each object has a folder."""
+    """Return the objects as a download: one YAML file, or an archive if they have scripts.
+
+    In the archive each object has its own folder, because script names may collide.
+    """
     if any(one.files for one in contents.values()):
         packed = io.BytesIO()
         with zipfile.ZipFile(packed, "w", zipfile.ZIP_DEFLATED) as archive:

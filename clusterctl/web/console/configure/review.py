@@ -38,7 +38,7 @@ async def show(space: Workspace) -> Response:
 
 
 async def shown(space: Workspace) -> dict[str, Any]:
-    """Return the values of `review_form.html`."""
+    """Return the template variables for `review_form.html`."""
     review = await _review(space)
     effects = await effects_of(space, review.plan) if review.plan else []
     return {"review": review, "effects": effects, "token_of": token_of}
@@ -63,7 +63,10 @@ def not_as_shown() -> Failure:
 
 
 async def act(space: Workspace) -> str:
-    """Do what the pressed button says, and return the page to go to. Raises `Failure`."""
+    """Perform the action of the pressed button, and return the next page's URL.
+
+    Raises `Failure`.
+    """
     if "apply" in space.posted or "commit" in space.posted:
         return await (_commit if "commit" in space.posted else _apply)(space)
     if "discard" not in space.posted:
@@ -76,7 +79,10 @@ async def act(space: Workspace) -> str:
 
 
 def _resolved(space: Workspace, draft: Draft) -> Draft:
-    """Settle the conflict that a button names, if it is still the one that was shown."""
+    """Return the draft with one conflict resolved as the pressed button says.
+
+    The draft is unchanged if the conflict has changed since it was shown.
+    """
     for name, theirs in conflicts_of(draft.edits, space.stored).items():
         mine = draft.edits[name]
         ways = {"mine": mine.new, "theirs": theirs.new}
@@ -90,7 +96,10 @@ def _resolved(space: Workspace, draft: Draft) -> Draft:
 
 
 async def _agreed(space: Workspace) -> tuple[Review, Plan]:
-    """Plan once more, and refuse anything but what the page has shown."""
+    """Plan the draft again, and return the review and the plan.
+
+    The request is refused if they differ from what the page showed.
+    """
     review = await _review(space)
     if isinstance(review.refusal, Forbidden):
         await space.visit.note_refusal(review.refusal.message)

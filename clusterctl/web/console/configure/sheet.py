@@ -82,7 +82,7 @@ def _is_below(path: str) -> bool:
 
 
 def name_of(sheet: Sheet) -> str:
-    """Return the object that the text names; if it names none, the one that was opened."""
+    """Return the object's name from the YAML text, or else the name under which it was opened."""
     data = data_of(sheet.content.text)
     try:
         name = parse_name(str(value_at(data, ("metadata", "name")) or ""))
@@ -92,7 +92,7 @@ def name_of(sheet: Sheet) -> str:
 
 
 def finished(sheet: Sheet, name: str, types: TypeCatalogue) -> Content:
-    """Return the content as it would be stored, with the line ends that it had."""
+    """Return the edited content as it would be stored, with its original line endings."""
     text, before = sheet.content.text, sheet.opened.text if sheet.opened else ""
     if text == before.replace("\r\n", "\n"):
         text = before

@@ -1,5 +1,7 @@
-"""Runs parsing and simulating in one thread of their own, so that large drafts delay neither the
-event loop nor the threads that the live view and the operations need."""
+"""Runs parsing and simulation in a dedicated thread.
+
+Large drafts then block neither the event loop nor the threads that live pages and operations need.
+"""
 
 import asyncio
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""Gives a page what it works on: the specs that the caller may see, and the caller's draft."""
+"""Provides a configuration page with the specs that the caller may see, and the caller's draft."""
 
 import secrets
 from collections.abc import Awaitable, Callable, Mapping
@@ -37,7 +37,7 @@ _STEPS = {str(number): number for number in range(1, 8)}
 
 @dataclass(frozen=True)
 class Workspace:
-    """One request, with the cluster and the draft as they were at its beginning."""
+    """The context of one request: the cluster state and the draft as they were when it arrived."""
 
     request: Request
     visit: Visit
@@ -92,7 +92,7 @@ class Workspace:
 
     @cached_property
     def specs(self) -> SpecSet:
-        """Return the specs with those edits that are valid by themselves."""
+        """Return the specs with the draft's edits applied, skipping invalid edits."""
         return self.applied.merged(load_edits(self.edits, self.types)[0], removed_by(self.edits))
 
     @cached_property
@@ -107,7 +107,7 @@ class Workspace:
 
     @cached_property
     def posted(self) -> Posted:
-        """Return the fields of the form. Browsers send each line end as CR LF."""
+        """Return the posted form fields, with the browser's CR LF line endings normalised."""
         found: dict[str, list[str]] = {}
         for name, value in self.visit.form.multi_items():
             found.setdefault(name, []).append(str(value).replace("\r\n", "\n"))
@@ -125,7 +125,7 @@ class Workspace:
 
     @property
     def step(self) -> int:
-        """Return the step of the wizard that this page is, or was opened from; else 0."""
+        """Return the number of the wizard step that this page belongs to; 0 outside the wizard."""
         return _STEPS.get(self.request.path_params.get("step") or self.query("step"), 0)
 
     @property
@@ -145,7 +145,10 @@ class Workspace:
         await change_draft(self.visit, lambda old: change(old.but(edits=old.pending(self.stored))))
 
     async def save(self, contents: Mapping[str, Content | None], **fields: Any) -> None:
-        """Put objects into the draft, where None removes one, and set other fields of it."""
+        """Save objects into the draft, and update the draft's other fields.
+
+        A content of None marks the object for removal.
+        """
         kept = self.stored.objects
         edits = {name: Edit(old=Content.of(kept.get(name)), new=n) for name, n in contents.items()}
         await self.change(lambda draft: draft.with_edits(edits).but(**fields))
@@ -178,7 +181,7 @@ def page_route(
     role: Role = Role.EDITOR,
     group: str | None = ANY_GROUP,
 ) -> Route:
-    """Return a route for callers with this role; with `group` None, for the whole cluster."""
+    """Return a route that requires this role. With `group` None, the role must be cluster-wide."""
 
     async def endpoint(request: Request) -> Response:
         visit_of(request).require(role, group)

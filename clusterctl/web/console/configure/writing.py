@@ -1,8 +1,7 @@
-"""Writes values of a form into YAML, in the layout that a person would choose.
+"""Writes form values into YAML, in a readable layout.
 
-`specs.editing.text_edit`, which `clusterctl set` uses too, makes the change and writes each new
-value on one line. Scripts and whole sections are easier to read as blocks, so a block is taken
-wherever it is proven to mean the same.
+`specs.editing.text_edit` makes the change, and writes each new value on one line. Scripts and whole
+sections are then rewritten in block style, provided that they still parse to the same value.
 """
 
 import re
@@ -26,7 +25,10 @@ def value_at(data: Any, path: Path) -> Any:
 
 
 def written(text: str, path: Path, value: Any) -> str:
-    """Return the text with `value` at `path`, or without it for None. Raises `EditError`."""
+    """Return the YAML text with `value` set at `path`; None removes the field.
+
+    Raises `EditError`.
+    """
     plain, old = with_value(text, path, value), data_of(text)
     wanted = data_of(plain)
     if value is None:
@@ -50,7 +52,7 @@ def _is_section(value: Any) -> bool:
 
 
 def _restyled(text: str, path: Path, value: Any, wanted: Any) -> str:
-    """Return the text with the value as a block, or "" unless that is read as `wanted`."""
+    """Return the YAML text with the value in block style; "" if that does not parse to `wanted`."""
     with suppress(EditError):
         marked = with_value(text, path, _MARK)
         styled = _MARKED_LINE.sub(lambda line: _block(line[1], line[2], line[3], value), marked)

@@ -1,5 +1,5 @@
-"""What all pages share: layout, macros, files for browsers, and live updates.
+"""The code that all pages share: layout, macros, static files and live updates.
 
-Begin with `render`; `live` makes of a function and a template a page that follows the cluster.
-Nothing here imports a page.
+Begin with `render`. `live` builds a self-updating page from a function and a template. Nothing here
+imports a page.
 """

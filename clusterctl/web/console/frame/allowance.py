@@ -1,6 +1,6 @@
-"""Bounds the processor time that pages take for one account.
+"""Limits the CPU time that rendering pages may take for one account.
 
-The same process answers load balancers and other people, whatever one viewer opens.
+The same process also answers load balancers and other users, so one user must not occupy it.
 """
 
 import time

@@ -1,4 +1,4 @@
-"""Groups the warnings that one absent server causes, so that they take one row of a page. Pure."""
+"""Groups the warnings caused by one absent server, so that a page shows them in one row. Pure."""
 
 from collections.abc import Iterable, Sequence
 
@@ -11,7 +11,10 @@ from reconciler.decide.records.maintenance import CLUSTER
 def consequences_of(
     alarms: Sequence[Attention], health: Health, mirrors: Iterable[MirrorView]
 ) -> dict[Attention, list[Attention]]:
-    """Map each cause to the warnings that follow from it. A critical alarm is never folded."""
+    """Map each root cause to the warnings that follow from it.
+
+    A critical alarm is never listed as a consequence.
+    """
     procedure = health.records.procedures.get(CLUSTER)
     planned = {procedure.server: procedure_words(procedure)} if procedure else {}
     silent = [member.server for member in health.members if not member.reachable]

@@ -1,8 +1,9 @@
 """Serves pages that update live. `static/live.js` is the browser's side.
 
-A live page has one address. Asked for an event stream, it sends the block `live` of its template
-whenever that differs. The block is rendered once for all browsers of equal rights and language, so
-it must hold nothing of one caller, such as a CSRF token. Nothing is queued for a slow browser.
+A live page and its event stream share one URL. The stream sends the template's block `live`
+whenever that block changes. The block is rendered once for all browsers with the same permissions
+and language, so it must not contain per-user data such as a CSRF token. Nothing is queued for a
+slow browser.
 """
 
 import asyncio
@@ -50,9 +51,10 @@ Content = Callable[[View], str]
 def live_page(
     path: str, template: str, values: Callable[[Moment, Query], Values], *, whole: bool = False
 ) -> Route:
-    """Return the route of a page. Its template also gets `now`, `query` and `may(verb, target)`.
+    """Return the route of a page that updates live.
 
-    A page about the `whole` cluster is refused to those who may see only some groups.
+    The template gets `values`, and also `now`, `query` and `may(verb, target)`. With `whole`, the
+    page is refused to callers who may see only some groups.
     """
 
     async def answer(request: Request) -> Response:
@@ -85,13 +87,19 @@ def live_page(
 
 
 def query_of(request: Request) -> Query:
-    """Return only the parameters that pages read, so that others cause no further rendering."""
+    """Return the query parameters that pages use.
+
+    Unknown parameters are dropped, so that they cannot force a page to be rendered again.
+    """
     given = request.query_params
     return {name: given[name] for name in _PARAMETERS if given.get(name)} | request.path_params
 
 
 def _may(visit: Visit, now: Moment, verb: str, target: str) -> bool:
-    """Return whether to offer something. The request itself is checked again."""
+    """Return whether the page should offer this action to the caller.
+
+    Permissions are checked again when the action is requested.
+    """
     if verb in _READERS:
         return visit.may(_READERS[verb], group_of(now.specs, target))
     try:
@@ -106,7 +114,10 @@ def wants_stream(request: Request) -> bool:
 
 
 def stream(request: Request, content: Content | None) -> Response:
-    """Stream the changes of the cluster's verdict and of `content`, which is also polled."""
+    """Return an event stream of changes to the cluster's overall health and to the page content.
+
+    `content` is also polled between changes of the cluster.
+    """
     headers = {"X-Accel-Buffering": "no"}
     return StreamingResponse(_messages(request, content), 200, headers, "text/event-stream")
 
@@ -163,12 +174,15 @@ def _message(name: str, data: Mapping[str, object]) -> bytes:
 
 
 async def _verdict(request: Request) -> Response:
-    """Serve the stream of pages that are not live themselves, such as forms."""
+    """Stream the cluster's overall health to pages that have no live content, such as forms."""
     return stream(request, None) if wants_stream(request) else Response(status_code=204)
 
 
 async def _ready(request: Request) -> Response:
-    """Tell another server's page whether the browser can fail over here. It needs no login."""
+    """Report whether this server can read the store, so that a browser can switch to its console.
+
+    This request needs no login.
+    """
     connection, is_live = visit_of(request).connection, False
     with suppress(StoreError):
         await connection.store.get(connection.keys.head, timeout_s=QUORUM_S)

@@ -1,4 +1,4 @@
-"""Gives pages the cluster at one moment, with what several of them derive from it."""
+"""Provides pages with a snapshot of the cluster, and with derived values that they share."""
 
 from collections.abc import Iterable, Mapping
 from functools import cached_property
@@ -29,7 +29,10 @@ def missing(kind: str, name: str, known: Iterable[str] = ()) -> NotFound:
 
 
 class Moment:
-    """One view, which templates know as `now`. All callers of equal rights share it."""
+    """A snapshot of the cluster, available to templates as `now`.
+
+    All callers with the same permissions share one instance.
+    """
 
     def __init__(self, view: View, types: TypeCatalogue) -> None:
         self.state, self.members, self.events = view.cluster, view.members, view.events
@@ -70,7 +73,7 @@ class Moment:
 
     @property
     def causes(self) -> list[Attention]:
-        """Return the alarms without those that are listed below their cause."""
+        """Return the alarms, except those shown as consequences of another alarm."""
         folded = {item for related in self.consequences.values() for item in related}
         return [item for item in self.alarms if item not in folded]
 
@@ -81,9 +84,9 @@ class Moment:
         return sorted(found, key=lambda one: (one.is_open, one.id), reverse=True)
 
     def find(self, kind: str, name: str) -> Ref:
-        """Raise `NotFound` unless the object exists.
+        """Return a reference to the object. Raises `NotFound` if it does not exist.
 
-        A deleted group exists while it has an owner.
+        A deleted group still counts as existing while a server owns it.
         """
         known = [one.name for one in (self.groups if kind == "Group" else self.state.refs(kind))]
         if name not in known:

@@ -1,4 +1,4 @@
-"""Keeps the choice of language and colours in the browser. It works before the login, too."""
+"""Stores the user's language and colour theme in the browser. No login is needed."""
 
 from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response

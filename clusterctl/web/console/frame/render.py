@@ -1,4 +1,4 @@
-"""Puts a template into the frame, in the language and with the rights of the caller."""
+"""Renders a template in the common page layout, for the caller's language and permissions."""
 
 import gzip
 import re
@@ -42,12 +42,18 @@ def language_of(request: Request) -> AbstractContextManager[None]:
 
 
 def local_path(text: str) -> str:
-    """Return an address of this console as it is, and the first page for any other."""
+    """Return the URL unchanged if it is within this console.
+
+    Otherwise return the start page's URL.
+    """
     return text if re.fullmatch(r"/(?![/\\])[!-~]*", text) else "/"
 
 
 def render(request: Request, template: str, /, status: int = 200, **values: Any) -> Response:
-    """Answer with a template. Besides `values` it gets `visit`, `csrf` and `frame`."""
+    """Render a template as the response.
+
+    The template gets `values`, `visit`, `csrf` and `frame`.
+    """
     visit = visit_of(request)
     with language_of(request):
         shared = {"visit": visit, "csrf": visit.csrf, "frame": _frame(request, visit)}
@@ -61,7 +67,7 @@ def render(request: Request, template: str, /, status: int = 200, **values: Any)
 
 
 def verdict_parts(visit: Visit, view: View) -> Mapping[str, str]:
-    """Return what every page says of the whole cluster, as HTML by the id of its element."""
+    """Return the cluster status that every page shows, as HTML fragments by element id."""
     name = "frame/verdict.html"
 
     def make() -> dict[str, str]:

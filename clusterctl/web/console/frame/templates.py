@@ -40,7 +40,7 @@ _SAME_TONE: Mapping[str, str] = {
 
 
 def url(path: str, /, **query: object) -> str:
-    """Return an address with those parameters that have a value."""
+    """Return a URL with a query string, omitting the parameters that have no value."""
     given = urlencode({name: value for name, value in query.items() if value}, safe="/")
     return f"{path}?{given}" if given else path
 
@@ -52,7 +52,7 @@ def page_of(subject: str) -> str:
 
 
 def operation_of(command: str) -> tuple[str, str] | None:
-    """Return verb and target if a page can do what this next command does."""
+    """Return the verb and target of a suggested command; None if no page can perform it."""
     if (found := _COMMAND.search(command)) is None:
         return None
     verb, kind = _OPERATIONS[found[1]]
@@ -60,7 +60,7 @@ def operation_of(command: str) -> tuple[str, str] | None:
 
 
 def subject_of(command: str) -> str:
-    """Return the object whose page shows what this next command prints, or ""."""
+    """Return the object whose page shows the same information as a suggested command, or ""."""
     if (found := _INSPECTION.fullmatch(command)) is None:
         return ""
     subject = f"mirror/{found[2]}" if found[1] == "mirror status" else found[2]
@@ -118,6 +118,9 @@ def environment() -> Environment:
 
 
 def block(template: str, name: str, values: Mapping[str, Any]) -> str:
-    """Render one block of a template. It does not see what the template sets or imports outside."""
+    """Render one block of a template.
+
+    Variables and imports defined outside the block are not available in it.
+    """
     found = environment().get_template(template)
     return "".join(found.blocks[name](found.new_context(dict(values)))).strip()

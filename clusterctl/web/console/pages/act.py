@@ -1,7 +1,7 @@
-"""Shows the plan of an operation, asks once, and submits it.
+"""Shows the plan of an operation, asks for confirmation, and submits the operation.
 
-The form carries a key, so that sending it twice is one operation, and the digest of the plan, so
-that nothing happens but what was shown.
+The form carries an idempotency key, so sending it twice creates one operation. It also carries the
+plan's digest, so the operation is refused if the plan has changed.
 """
 
 import secrets
@@ -64,7 +64,7 @@ async def _show(request: Request) -> Response:
 
 
 def _name_to_type(visit: Visit, action: Action) -> str:
-    """Return the name to type before a power-off or data loss; "" if none is needed."""
+    """Return the name that the user must type to confirm a power-off or data loss; "" if none."""
     if action.verb not in _CONFIRMED_BY_NAME:
         return ""
     return action.to or action.name or visit.connection.settings.cluster

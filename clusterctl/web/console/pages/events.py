@@ -1,4 +1,4 @@
-"""The events that the store keeps, the newest first; and one event with what to do about it."""
+"""The event pages: the list of stored events, newest first, and one event with advice."""
 
 from itertools import islice
 

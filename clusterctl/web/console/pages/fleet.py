@@ -1,4 +1,4 @@
-"""This cluster and those in the Listener's `fleet`, the worst first."""
+"""The page that lists this cluster and those in the Listener's `fleet`, least healthy first."""
 
 import asyncio
 from functools import lru_cache

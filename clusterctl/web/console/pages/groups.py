@@ -1,4 +1,4 @@
-"""All groups, mirrors and monitors as lists that can be searched, the worst first."""
+"""The searchable lists of groups, mirrors and monitors, least healthy first."""
 
 from clusterctl.web.console.frame.live import Query, Values, live_page
 from clusterctl.web.console.frame.moment import Moment

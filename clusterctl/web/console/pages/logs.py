@@ -1,4 +1,4 @@
-"""The last lines that `clusterctl logs` shows of an object, from all servers."""
+"""The page that shows an object's latest log lines from all servers, like `clusterctl logs`."""
 
 from starlette.requests import Request
 from starlette.responses import Response

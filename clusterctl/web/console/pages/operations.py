@@ -1,4 +1,4 @@
-"""Running and past operations; and one operation, which is watched here until it ends."""
+"""The operation pages: the list of running and past operations, and the progress of one."""
 
 from clusterctl.views.events import concerns
 from clusterctl.web.console.frame.live import Query, Values, live_page
@@ -16,9 +16,10 @@ def _list(now: Moment, _query: Query) -> Values:
 
 
 def _steps(now: Moment, operation: Operation) -> list[EventRecord]:
-    """Return the operation's events, and those of its target that were stored meanwhile.
+    """Return the events of the operation, and those of its target while the operation ran.
 
-    The store's order counts, since clocks may differ. An event that was stored late counts too.
+    Events are selected by their order in the store, because clocks may differ. So an earlier event
+    that was stored late is included.
     """
     own = [event for event in now.events if concerns(event, "Operation", operation.id)]
     if not own:

@@ -15,7 +15,10 @@ from specs.relations import Relations, relations_of
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """A group. `others` are the servers besides its owner that its spec allows."""
+    """One group's row in the cluster diagram.
+
+    `others` are its eligible servers except the owner.
+    """
 
     group: GroupView
     others: Sequence[str]
@@ -28,7 +31,7 @@ class Row:
 
 @dataclass(frozen=True, slots=True)
 class Hearing:
-    """Which servers hear one server on one path, and which do not."""
+    """The servers that do and do not receive one server's heartbeats on one path."""
 
     heard_by: Sequence[str]
     missed_by: Sequence[str]
@@ -85,7 +88,10 @@ def _row(now: Moment, group: GroupView, relations: Relations) -> Row:
 
 
 def _relations(now: Moment, group: str) -> dict[str, list[str]]:
-    """Map each relation field of the group to those of its groups that the caller may see."""
+    """Map each relation field of the group, such as `after`, to the groups that it names.
+
+    Groups that the caller may not see are omitted.
+    """
     if group not in now.specs.groups:
         return {}
     spec = now.specs.groups[group].spec

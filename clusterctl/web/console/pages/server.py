@@ -1,4 +1,4 @@
-"""One server: its groups, whom it hears, and whether it can be fenced."""
+"""The page of one server: its groups, the heartbeats it receives, and its fencing status."""
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -29,7 +29,10 @@ def _values(now: Moment, query: Query) -> Values:
 
 
 async def _usage(request: Request) -> Response:
-    """Measure the server once, as `top --once` does. The live page does not wait for this."""
+    """Serve one measurement of the server's resource usage, like `top --once`.
+
+    This is a separate request, so that the server's page does not wait for it.
+    """
     visit = visit_of(request)
     ref = Moment.of(await visit.view(), visit.types).find("Server", request.path_params["name"])
     visit.site.changes.take(f"usage for {visit.caller.name}")

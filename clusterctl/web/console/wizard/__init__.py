@@ -1,6 +1,6 @@
-"""Leads from an empty cluster to a tested failover in seven steps
-(docs/guides/console-configure.md).
+"""The setup wizard: seven steps from an empty cluster to a tested failover.
 
-The wizard fills the same draft as `clusterctl.web.console.configure`, and uses its editor and its
-review. Begin with `routes.py`. Each step has a template, and a function for its values.
+See docs/guides/console-configure.md. The wizard uses the draft, editor and review of
+`clusterctl.web.console.configure`. Begin with `routes.py`. Each step has a template, and a function
+that returns the template's variables.
 """

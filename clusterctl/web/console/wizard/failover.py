@@ -1,4 +1,4 @@
-"""Step 7: the review with the loss of each server simulated, and then a real failover."""
+"""Wizard step 7: reviews the draft, simulates each server's loss, and tests a real failover."""
 
 from typing import Any
 
@@ -33,7 +33,10 @@ async def values(space: Workspace) -> dict[str, Any]:
 
 
 async def _tested(space: Workspace) -> dict[str, Failover]:
-    """Return the last move and the last failover since the specs were applied, by their proof."""
+    """Return the group's last move and last failover since the specs were applied.
+
+    The keys are the kinds of proof that the previous owner had stopped.
+    """
     view, tested = space.view, dict[str, Failover]()
     head = None if view.stale_since else await space.connection.repository.head()
     for grant in changes_of_owner(view.events, space.draft.group):
@@ -44,7 +47,10 @@ async def _tested(space: Workspace) -> dict[str, Failover]:
 
 
 def _losses(space: Workspace, plan: Plan) -> dict[str, GroupOutcome]:
-    """Map servers, the group's own first, to what their crash would do to the group."""
+    """Map each server to what its crash would do to the group.
+
+    The group's own servers come first.
+    """
     specs, name = specs_of(plan.proposal.new, 1), space.draft.group
     if specs is None or name not in specs.groups:
         return {}

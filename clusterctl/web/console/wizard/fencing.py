@@ -1,4 +1,7 @@
-"""Step 3: quorum and fence devices. Without them a crash waits for a person, who must know that."""
+"""Wizard step 3: checks quorum and fence devices.
+
+The user is warned that without them, recovery from a crash needs an operator.
+"""
 
 import asyncio
 import json
@@ -31,10 +34,10 @@ def _levels(space: Workspace) -> dict[str, tuple[dict[str, Any], ...]]:
 
 
 async def _test(space: Workspace) -> list[dict[str, Any]]:
-    """Log in to each fence device.
+    """Test the login to each fence device in the draft, and return the results.
 
-    That sends a file to a host named only in the draft, and creates no revision, so it requires the
-    user's password, and the devices are audited.
+    The test sends a password file to a host that only the draft names, and leaves no revision as a
+    trace. So it requires the user's password, and is recorded in the audit log.
     """
     await space.visit.require_password()
     space.visit.site.changes.take(space.visit.caller.name)

@@ -39,7 +39,10 @@ async def values(space: Workspace) -> dict[str, Any]:
 
 
 def _facts(space: Workspace) -> Facts:
-    """Return the facts for a recipe that runs in the worker. The draft's ports count as taken."""
+    """Return the cluster facts that a recipe needs, for use in the worker thread.
+
+    Ports that the draft uses count as taken.
+    """
     loop = asyncio.get_running_loop()
 
     def ask(resources: Sequence[Resource]) -> Answers:

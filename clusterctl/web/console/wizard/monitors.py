@@ -1,4 +1,4 @@
-"""Step 6: the monitors of the group, and suggestions for what nothing watches yet."""
+"""Wizard step 6: lists the group's monitors, and suggests monitors for unmonitored resources."""
 
 from collections.abc import Iterator
 from itertools import chain

@@ -1,4 +1,4 @@
-"""Step 5: the resources of the group, their order as a picture, and what the servers say."""
+"""Wizard step 5: shows the group's resources, their start order, and their prerequisites."""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -19,7 +19,7 @@ from specs.resource import Resource
 
 @dataclass(frozen=True)
 class Box:
-    """A resource in the picture. `needs` leaves out what it only needs through others."""
+    """One resource in the dependency diagram. `needs` lists only its direct dependencies."""
 
     column: float
     level: int
@@ -56,7 +56,10 @@ async def values(space: Workspace) -> dict[str, Any]:
 
 
 async def address_users(space: Workspace) -> dict[str, list[str] | None]:
-    """Map each new address to the MACs that answer for it; to None if no server could ask."""
+    """Map each new IP address to the MAC addresses that already answer for it.
+
+    The value is None if no server could probe the address.
+    """
     old, new = (
         {address for one in specs.resources.values() for address in one.spec.addresses()}
         for specs in (space.applied, space.specs)

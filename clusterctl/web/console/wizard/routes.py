@@ -1,4 +1,4 @@
-"""Lists the steps, and serves each: its form is carried out, then its page is shown."""
+"""Lists and serves the wizard's steps. A posted form is processed before the page is shown."""
 
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -15,7 +15,10 @@ from reconciler.ports.store import StoreError
 
 
 class Step(NamedTuple):
-    """`act` returns the page to go to, or "" to show this one."""
+    """One step of the wizard.
+
+    `act` processes its form, and returns the next page's URL, or "" to show this step again.
+    """
 
     title: str
     template: str

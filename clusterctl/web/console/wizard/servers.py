@@ -1,4 +1,4 @@
-"""Steps 1 and 2: the servers that have joined, what they have, and whether they hear each other."""
+"""Wizard steps 1 and 2: show the joined servers, their hardware, and their heartbeats."""
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
@@ -86,7 +86,11 @@ async def act(space: Workspace) -> str:
 
 
 def _first_settings(space: Workspace, scan: Scan) -> tuple[dict[str, str], str]:
-    """Return networks and timing profile: as `cluster init` was told, if this machine knows."""
+    """Return the initial networks and timing profile for a new Cluster spec.
+
+    They are the options given to `cluster init`, if this machine has recorded them. Otherwise the
+    networks are detected, and the profile is the default.
+    """
     with suppress(BootstrapError):
         facts = read_facts(Layout().cluster_facts)
         if facts.cluster == space.connection.settings.cluster:
@@ -99,7 +103,10 @@ def _first_settings(space: Workspace, scan: Scan) -> tuple[dict[str, str], str]:
 
 
 def shared_networks(addresses: Mapping[str, Sequence[str]], store: Sequence[str]) -> dict[str, str]:
-    """Name the networks in which each server has an address of its own; the store's comes first."""
+    """Return the networks in which every server has its own address, by a suggested name.
+
+    The network that the store uses comes first.
+    """
     hosts: dict[str, dict[str, str]] = defaultdict(dict)
     for server, own in addresses.items():
         for address in map(ip_interface, own):
