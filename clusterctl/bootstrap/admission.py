@@ -393,7 +393,7 @@ class Enrolment:
         """
         away = [member.server for member in await self._store.members() if not member.reachable]
         if not away:
-            return "a store member has just come back; try again in a moment"
+            return "a store member has only just reconnected; try again in a moment"
         return (
             f"no server can join while store member {', '.join(away)} does not answer: repair it, "
             f"or `clusterctl cluster leave {away[0]}`"

@@ -32,7 +32,7 @@ ADMIN_USER = "root"
 CA_KEYS = ("ca", "ca-next")
 NO_CA_KEY = (
     "this server has no CA key: fetch it from another server with `clusterctl cluster refresh`, or "
-    "take it from a backup with `clusterctl cert restore-ca FILE`"
+    "restore it from a backup with `clusterctl cert restore-ca FILE`"
 )
 
 

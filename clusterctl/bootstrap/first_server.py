@@ -57,7 +57,7 @@ def write_first_server(layout: Layout, facts: Facts, server: str, given: Sequenc
     if layout.agent_config.exists() and len(load_config(layout.agent_config).endpoints) > 1:
         raise BootstrapError(
             f"this server belongs to cluster {facts.cluster}, which has other servers: join it "
-            "again with a token of `clusterctl cluster token --replace`"
+            "again with a token from `clusterctl cluster token --replace`"
         )
     authority = _authority(layout, facts.cluster)
     write_certificates(layout, authority, identity)

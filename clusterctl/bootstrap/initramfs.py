@@ -37,7 +37,10 @@ def update() -> None:
     """Rebuild all images. Raises `Failure`."""
     again = f"{PROGRAM} -u -k all"
     if shutil.which(PROGRAM) is None:
-        text = "the initramfs still has the old files and would activate the disks at boot"
+        text = (
+            "the initramfs still has the old udev and LVM files, and would activate the disks at "
+            "boot"
+        )
         raise Failure(text, ExitCode.FAILED, "rebuild it, for example with dracut -f")
     try:
         done = subprocess.run(

@@ -329,8 +329,9 @@ async def ask_known(
                 failures[service] = str(error)
     reasons = "; ".join(f"{service}: {reason}" for service, reason in failures.items())
     raise BootstrapError(
-        f"no enrolment service could help ({reasons or 'there is no other member'}); if no server "
-        "has the CA key any more, take it from a backup: clusterctl cert restore-ca FILE"
+        f"no enrolment service granted the request ({reasons or 'there is no other member'}); if "
+        "no server has the CA key any more, take it from a backup: clusterctl cert restore-ca "
+        "FILE"
     )
 
 

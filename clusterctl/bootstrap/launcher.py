@@ -140,7 +140,10 @@ def main(command: Sequence[str]) -> str:
             try:
                 _start_with_flags(program, path)
             except Exception as error:  # noqa: BLE001 - nothing here may cost the store a member
-                text = f"{path} is not turned into flags, so the peer port may be unrestricted"
+                text = (
+                    f"{path} could not be converted to command-line flags, so etcd's peer port may "
+                    "be unrestricted"
+                )
                 with suppress(OSError):  # a full disk under the log
                     os.write(2, f"clusterctl: {text}: {error}\n".encode(errors="replace"))
     try:

@@ -68,15 +68,15 @@ async def leave(
     for member in await admin.members():
         if member.name == server:
             await admin.remove(member.member_id)
-            tell(f"its etcd member was removed from the store; members left: {left}")
+            tell(f"the server's etcd member was removed from the store; members left: {left}")
     await admin.remove_user(agent_user(server))
-    tell("its agent no longer has access to the store")
+    tell("the server's agent no longer has access to the store")
     status = Delete(f"{connection.keys.status}{server}/", prefix=True)
     keys = connection.keys
     run = [keys.cordon(server), keys.hold(server), keys.identity(server), keys.preparation(server)]
     operations = (status, *(Delete(key) for key in (*run, record)))
     await connection.store.commit(Transaction((), operations), timeout_s=5.0)
-    tell("to join again, it needs a new token")
+    tell("to join again, the server needs a new token")
     return left
 
 

@@ -166,7 +166,10 @@ class _Step:
             return f"the store would lose its quorum, since {', '.join(away)} does not answer"
         if allow_outage:
             return ""
-        return "a store of fewer than 3 members is down meanwhile; accept that with --allow-outage"
+        return (
+            "a store of fewer than 3 members is down meanwhile; accept this outage with "
+            "--allow-outage"
+        )
 
     async def _settled_voters(self) -> dict[str, bool]:
         """Return which voting members follow the leader, waiting up to `SETTLE_S` for all of them.

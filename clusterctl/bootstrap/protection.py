@@ -112,10 +112,15 @@ async def reset_files_key(connection: Connection, *, confirmed: bool) -> list[st
     found = await store.get(keys.protection)
     is_lost = found is not None and Protection.from_bytes(found.value).files_key not in known
     if not (lost or is_lost):
-        text = "refused: no key is lost. If a server lacks one, copy cluster.key from another"
+        text = (
+            "refused: no key is lost. If a server lacks a key, copy cluster.key from another server"
+        )
         raise Failure(text, ExitCode.REFUSED)
     if lost and not confirmed:
-        text = f"refused: this deletes all stored versions of {', '.join(lost)}; local files stay"
+        text = (
+            f"refused: this deletes all stored versions of {', '.join(lost)}; the files on the "
+            "servers are kept"
+        )
         raise Failure(text, ExitCode.REFUSED, f"--yes-i-mean {keys.cluster}")
     if is_lost:
         put = Put(keys.protection, Protection(files_key=common).to_bytes())
@@ -148,8 +153,8 @@ async def _encrypt_all(any_archive: ConfigArchive, key_id: str, again: str) -> N
             await _encrypt(archive, key_id)
         except Overtaken:
             problems.append(
-                f"the files of {archive.resource} change too often; stop what writes them, see: "
-                f"clusterctl config history {archive.resource}"
+                f"the files of {archive.resource} change too often; stop the program that writes "
+                f"them; see: clusterctl config history {archive.resource}"
             )
         except ArchiveError as error:
             problems.append(str(error))

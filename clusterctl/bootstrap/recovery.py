@@ -97,7 +97,7 @@ async def check_again(layout: Layout, found: Export, lost: Collection[str]) -> N
         raise Failure(
             f"refused: {', '.join(back)} still answers, and may run groups",
             ExitCode.REFUSED,
-            "power it off, or return to its store: clusterctl cluster join - --discard-store",
+            "power that server off, or rejoin its store: clusterctl cluster join - --discard-store",
         )
 
 
@@ -119,7 +119,9 @@ def judge(revision: int, peers: Mapping[str, Peer], lost: Collection[str]) -> Ex
     survivors = tuple(sorted(set(peers) - set(lost)))
     if silent := [name for name in survivors if not peers[name].answers]:
         text = f"refused: no answer from {', '.join(silent)}"
-        raise Failure(text, ExitCode.REFUSED, "start it, or power it off and add it to --lost")
+        raise Failure(
+            text, ExitCode.REFUSED, "start that server, or power it off and add it to --lost"
+        )
     if 2 * len(lost) < min(len(peers) + 1, STORE_MEMBER_LIMIT):
         text = "refused: a majority of the servers survives, so the store is not lost"
         raise Failure(text, ExitCode.REFUSED, "on each server: systemctl start clusterctl-etcd")
@@ -137,7 +139,7 @@ def refuse_living(names: Sequence[str]) -> None:
         raise Failure(
             f"refused: {', '.join(names)} still answers, and may run groups",
             ExitCode.REFUSED,
-            "start clusterctl-etcd there, or power it off",
+            "start clusterctl-etcd on that server, or power the server off",
         )
 
 
@@ -165,7 +167,7 @@ async def _check_first(layout: Layout, config: AgentConfig, lost: Collection[str
     if config.server in lost:
         raise Failure(f"--lost: {config.server} is this server", ExitCode.USAGE)
     if not (layout.etcd_data / "member").exists():
-        text = "refused: this server has no data of the store"
+        text = "refused: this server has no copy of the store's data"
         raise Failure(text, ExitCode.REFUSED, "clusterctl backup restore FILE")
     if not (certificates.can_sign(layout) and layout.key("admin").exists()):
         text = "refused: this server lacks the key of the CA or of the administrator"
@@ -234,7 +236,9 @@ async def _servers(store: Store, keys: Keys) -> tuple[dict[str, set[str]], tuple
     for name, server in specified.items():
         found.setdefault(name, set()).update(map(str, server.spec.addresses.values()))
     if not found:
-        raise BootstrapError("the store's data name no server: use `clusterctl backup restore`")
+        raise BootstrapError(
+            "the store's data contains no servers: use `clusterctl backup restore`"
+        )
     return found, tuple(specified)
 
 

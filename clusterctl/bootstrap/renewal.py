@@ -126,8 +126,8 @@ def restore_ca_key(layout: Layout, key: bytes) -> None:
     """Install the CA key from a backup. Raises `BootstrapError` if it belongs to another CA."""
     if not certificates.keep_keys(layout, [key]):
         raise BootstrapError(
-            "the backup's CA key is not this cluster's current one: use a newer backup, or make a "
-            "new CA with `clusterctl cluster rotate-ca`"
+            "the backup's CA key is not this cluster's current CA key: use a newer backup, or "
+            "make a new CA with `clusterctl cluster rotate-ca`"
         )
     config = load_config(layout.agent_config)
     if not layout.certificate("admin").exists():  # it joined with --no-admin

@@ -182,7 +182,8 @@ def _identity(layout: Layout, server: str | None, addresses: Sequence[str]) -> I
     given = tuple(addresses) or _addresses(layout)
     if not given:
         raise BootstrapError(
-            "give this server's addresses with --address, the one in the store's network first"
+            "give this server's addresses with --address, starting with its address in the "
+            "store's network"
         )
     return Identity(name, given)
 

@@ -36,8 +36,10 @@ from reconciler.repository import SpecRepository
 
 PROBE_USER = "probe"  # the store has no such user
 POLL_S = 1.0
-REFRESH = "there: clusterctl cluster refresh; then clusterctl cluster rotate-ca"
-UPGRADE = "upgrade or start the agent there, or remove the server with clusterctl cluster leave"
+REFRESH = "on those servers: clusterctl cluster refresh; then clusterctl cluster rotate-ca"
+UPGRADE = (
+    "upgrade or start the agent on that server, or remove the server with clusterctl cluster leave"
+)
 
 Members = Callable[[], Awaitable[tuple[EtcdMember, ...]]]
 

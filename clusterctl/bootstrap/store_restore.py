@@ -106,8 +106,8 @@ def next_life(
     known = [name for name in off if name in servers.specified]
     if known:
         raise Failure(
-            f"{known[0]} is in the specs, so --off is not for it: its fence device proves it "
-            "off, or an operator confirms it afterwards",
+            f"{known[0]} is in the specs, so --off does not apply: its fence device must prove "
+            "that it is off, or an operator must confirm that afterwards",
             ExitCode.USAGE,
             f"clusterctl fence confirm {known[0]}",
         )
@@ -116,9 +116,9 @@ def next_life(
         names = " ".join(f"--off {name}" for name in servers.others)
         raise Failure(
             f"{', '.join(unsworn)} joined the cluster but is not in the specs, so no server can "
-            "hear or fence it",
+            "monitor or fence it",
             ExitCode.REFUSED,
-            f"power it off, then: clusterctl store restored {names}",
+            f"power that server off, then: clusterctl store restored {names}",
         )
     before = records.store_life.generation if records.store_life else 0
     generation = max([before, *servers.generations.values()]) + 1

@@ -20,7 +20,7 @@ from reconciler.decide.records import Record
 from reconciler.ports.store import Put, Store, Transaction, Unchanged
 
 PREFIX = "cctl1."
-NEXT = "create a new one on a server of the cluster: clusterctl cluster token"
+NEXT = "create a new token on a server of the cluster: clusterctl cluster token"
 
 
 class JoinToken(BaseModel):

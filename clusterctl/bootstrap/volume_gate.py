@@ -86,7 +86,8 @@ def lvm_config(devices: Iterable[str], found: str) -> str:
         return rest
     if _FILTER.search(_without_comments(rest)):
         raise NotGated(
-            f"it has its own global_filter: add {', '.join(rejected)} at the beginning of that list"
+            f"the file has its own global_filter: add {', '.join(rejected)} at the beginning of "
+            "that list"
         )
     if rest and not rest.endswith("\n"):
         rest += "\n"

@@ -104,7 +104,9 @@ async def read_for_editing(cli: CliContext, name: str) -> tuple[Ref, StoredObjec
     item = stored_object(cluster.stored, ref)
     refuse_followed(ref, item, cluster.records)
     if item.source != "cli":
-        click.echo(f"{ref.short} belongs to source {item.source!r}, and stays there", err=True)
+        click.echo(
+            f"{ref.short} belongs to source {item.source!r}, and will keep that source", err=True
+        )
     return ref, item
 
 
@@ -141,7 +143,7 @@ class ApplyDialog:
         self._say(render.plan_lines(plan, self._estimates, self._cli.style))
         question = "This stops something that runs. Apply it?"
         if plan.holds:
-            question = "Apply it despite these consequences?"
+            question = "Apply the change despite these consequences?"
         if not click.confirm(question, err=True):
             raise Failure("nothing was applied", ExitCode.REFUSED)
         self._asks, self._agreed = False, plan
@@ -157,7 +159,10 @@ class ApplyDialog:
                     cause = explained(error)
                     if cause is None or self.revision == plan.revision:
                         raise
-                    text = f"r{self.revision} is applied, but tracking it failed: {cause.message}"
+                    text = (
+                        f"r{self.revision} is applied, but its rollout could not be tracked: "
+                        f"{cause.message}"
+                    )
                     counts = self._options.wait or isinstance(error, OSError)
                     code = cause.code if counts else ExitCode.DONE
                     raise Failure(text, code, "clusterctl status") from None
@@ -190,7 +195,9 @@ class ApplyDialog:
             guard_half(plan.proposal)
         if self._agreed is not None:
             if plan.proposal.changes != self._agreed.proposal.changes:
-                raise stale(f"somebody applied r{plan.revision} while you were asked")
+                raise stale(
+                    f"somebody applied r{plan.revision} while this command waited for confirmation"
+                )
             require_agreed(plan, interruptions(self._agreed.effects))
             if new := [hold for hold in plan.holds if hold not in self._agreed.holds]:
                 raise stale(f"the cluster has changed, and now {new[0].text}")
@@ -204,7 +211,12 @@ class ApplyDialog:
         self._say(f"timing: {line}" for line in plan.proposal.timing)
         if plan.rollback_to is not None and (followed := plan.records.sync_status):
             self._say(
-                [clean(f"the cluster follows {followed.origin}: revert the change there, too")]
+                [
+                    clean(
+                        f"the cluster follows {followed.origin}: revert the change in that "
+                        "source, too"
+                    )
+                ]
             )
         if options.output == "text":
             click.echo("\n".join(self._applied_lines(plan, revision)))
@@ -240,11 +252,11 @@ class ApplyDialog:
         """
         for result, words, code in (
             (Result.FAILED, "does not run as specified", ExitCode.FAILED),
-            (Result.PENDING, "has not acted on it in time", ExitCode.TIMEOUT),
+            (Result.PENDING, "has not acted on the change in time", ExitCode.TIMEOUT),
         ):
             if subject := next((one.subject for one in outcomes if one.result is result), ""):
                 look = f"clusterctl why {subject}" if "/" in subject else "clusterctl status"
-                undo = f"; to undo it: clusterctl rollback --to {plan.revision}"
+                undo = f"; to undo the change: clusterctl rollback --to {plan.revision}"
                 raise Failure(
                     f"r{revision} is applied, but {subject} {words}",
                     code if self._options.wait else ExitCode.DONE,

@@ -186,8 +186,8 @@ def timeout_option(name: str, default_s: float, text: str, *aliases: str) -> Cal
         is_eager=True,
         expose_value=False,
         callback=remember,
-        help=f"{text} (default {default_s:.0f}s). A lower value limits only each request to the"
-        " store; to wait less, use --wait-timeout.",
+        help=f"{text} (default {default_s:.0f}s). A lower value does not shorten the wait, but "
+        "limits each request to the store; to wait less, use --wait-timeout.",
     )
     exact = aliased_option(
         "--wait-timeout", name, aliases=aliases, type=SECONDS, hidden=True, callback=wait_s

@@ -41,4 +41,4 @@ def _requirement(text: str) -> Requirement:
         values = tuple(value.strip() for value in found[3].split(","))
         return Requirement(found[1], values, found[2] in ("!=", "notin"))
     forms = "tier=front, tier!=front, tier, !tier or 'tier in (a,b)'"
-    raise click.UsageError(f"{text!r} selects no label: write {forms}")
+    raise click.UsageError(f"{text!r} is not a valid label selector: write {forms}")

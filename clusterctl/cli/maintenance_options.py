@@ -33,7 +33,9 @@ dry_run_option = click.option(
     "--dry-run", is_flag=True, help="Show what would be done, but change nothing."
 )
 wait_option = click.option(
-    "--wait/--no-wait", default=True, help="Wait and show the progress until it has finished."
+    "--wait/--no-wait",
+    default=True,
+    help="Wait until the procedure has finished, and show its progress.",
 )
 
 

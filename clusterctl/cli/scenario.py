@@ -25,10 +25,22 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 def scenario_options(command: F) -> F:
     for names, metavar, text in (
-        (("-f", "--file", "paths"), "PATH", "Use these specs; with a Cluster, no store is needed."),
-        (("--no-fence",), "SERVER", "Its fence devices fail, as in a total power loss."),
-        (("--cut",), "[SERVER/]NETWORK", "A network or one link fails; SERVER/all cuts all links."),
-        (("--kill",), "SERVER", "This server fails, or every server of this server group."),
+        (
+            ("-f", "--file", "paths"),
+            "PATH",
+            "Use the specs in these files. If they contain a Cluster, no store is needed.",
+        ),
+        (
+            ("--no-fence",),
+            "SERVER",
+            "Fail this server's fence devices; with --kill, that is a total power loss.",
+        ),
+        (
+            ("--cut",),
+            "[SERVER/]NETWORK",
+            "Cut a network, or one server's link to it; SERVER/all cuts all links of a server.",
+        ),
+        (("--kill",), "SERVER", "Fail this server, or every server of this server group."),
     ):
         kind = SERVER if metavar == "SERVER" else None
         option = click.option(*names, type=kind, multiple=True, metavar=metavar, help=text)
@@ -72,5 +84,7 @@ def read_subject(cli: CliContext, paths: Sequence[str]) -> Subject:
 def _effective(found: SpecSet) -> Specs:
     specs = specs_of(found, 1)
     if specs is None:
-        raise Failure("no specs have been applied yet", ExitCode.USAGE, "give them with -f PATH")
+        raise Failure(
+            "no specs have been applied yet", ExitCode.USAGE, "specify the spec files with -f PATH"
+        )
     return specs

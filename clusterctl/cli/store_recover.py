@@ -89,7 +89,9 @@ def recover(
     if uncompared := ", ".join(found.uncompared):
         lines.append(f"warning: the store member of {uncompared} is silent; it may have newer data")
     lines += [valid, f"when {gone} have left or are replaced: {rotate}"]
-    lines.append(f"keep {gone} off: on their old store they could run groups and fence {name}")
+    lines.append(
+        f"keep {gone} off: using the old store, these servers could run groups and fence {name}"
+    )
     if survivors := ", ".join(found.survivors):
         lines.append(f"next: on {survivors}: clusterctl cluster join - --discard-store …")
     click.echo("\n".join([*lines, f"next: {confirm}"]))
@@ -123,7 +125,7 @@ def _alone(folder: Path) -> Iterator[None]:
     try:
         descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
     except OSError as error:
-        text = f"{folder}: {error.strerror}; run this as root on a server that survives"
+        text = f"{folder}: {error.strerror}; run this as root on a surviving server"
         raise Failure(text, ExitCode.FAILED) from error
     try:
         try:

@@ -50,7 +50,7 @@ class Facts(BaseModel):
 def read_facts(path: Path) -> Facts:
     """Read the settings in cluster.json. Raises `BootstrapError` if there is no cluster yet."""
     try:
-        return Facts.model_validate_json(read_file(path, "the cluster's facts"))
+        return Facts.model_validate_json(read_file(path, "the cluster's settings file"))
     except ValidationError as error:
         raise BootstrapError(f"{path} is damaged: copy it from another server") from error
 

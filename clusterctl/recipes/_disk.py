@@ -107,7 +107,9 @@ def with_disk(cook: Cook) -> Cook:
         **own: Any,
     ) -> Recipe:
         if shared and (mirror or size or mirror_port or engine):
-            raise click.UsageError("a disk is shared or mirrored: leave out --shared or the others")
+            raise click.UsageError(
+                "a disk is either shared or mirrored: omit --shared or the mirror options"
+            )
         if not shared and len(set(basics.servers)) != 2:
             raise click.UsageError(
                 "a mirrored disk needs exactly two servers: --server n1 --server n2; "
@@ -120,16 +122,16 @@ def with_disk(cook: Cook) -> Cook:
         click.option(
             "--engine",
             type=click.Choice(["own", "drbd"]),
-            help="What mirrors the disk. DRBD works in the kernel; it must be installed on both"
-            " servers, and its disk cannot grow."
-            "  [default: own; an existing mirror keeps its engine]",
+            help="Replication engine of the mirrored disk. DRBD runs in the kernel and must be "
+            "installed on both servers. A DRBD disk cannot be enlarged.  [default: own; an "
+            "existing mirror keeps its engine]",
         ),
         click.option(
             "--mirror-port",
             type=click.IntRange(1, 65535),
             metavar="PORT",
-            help="Port of the mirror; each mirror needs its own."
-            f"  [default: the first free one from {_PORT}]",
+            help="Replication port of the mirror; each mirror needs a different port."
+            f"  [default: the first free port from {_PORT}]",
         ),
         click.option(
             "--size",
@@ -140,12 +142,12 @@ def with_disk(cook: Cook) -> Cook:
         click.option(
             "--shared",
             metavar="DEVICE",
-            help="Instead: a disk that all servers see, as /dev/disk/by-id/...",
+            help="Use this shared disk instead of a mirror, such as /dev/disk/by-id/...",
         ),
         click.option(
             "--mirror",
             metavar="PATH",
-            help="Device or file that is mirrored, the same path on both servers."
+            help="Device or file to mirror. The path must be the same on both servers."
             "  [default: a file in /var/lib/clusterctl]",
         ),
     ):

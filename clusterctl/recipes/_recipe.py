@@ -194,7 +194,8 @@ def recipe(*, needs_address: bool = True) -> Callable[[Cook], RecipeCommand]:
                 multiple=True,
                 type=NAME,
                 metavar="NAME",
-                help="Server that may run the group, the preferred one first. Repeatable.",
+                help="Server that may run the group. Repeat the option for each server, in order "
+                "of preference.",
             ),
             click.option(
                 "--address",

@@ -1,4 +1,4 @@
-"""Any services of systemd, behind an address that moves with them."""
+"""One or more systemd services with a floating IP address."""
 
 import re
 
@@ -14,10 +14,10 @@ from clusterctl.recipes._recipe import UNIT, Basics, Piece, Recipe, Step, recipe
     multiple=True,
     type=UNIT,
     metavar="UNIT",
-    help="Service of systemd that runs in the group, such as nginx. Repeatable.",
+    help="systemd service to run in the group, such as nginx; can be repeated.",
 )
 def command(basics: Basics, units: tuple[str, ...]) -> Recipe:
-    """Print a group of services of systemd, with an address that moves with them.
+    """Print a group with systemd services and a floating IP address.
 
     \b
     clusterctl create group web --service nginx --address 10.0.0.9/24

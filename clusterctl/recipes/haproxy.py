@@ -1,4 +1,4 @@
-"""HAProxy behind an address that moves with it."""
+"""HAProxy with a floating IP address."""
 
 import click
 
@@ -11,7 +11,7 @@ from clusterctl.recipes._recipe import Basics, Piece, Recipe, Step, recipe
     type=click.IntRange(1, 65535),
     default=80,
     show_default=True,
-    help="Port where a frontend speaks HTTP; it is monitored.",
+    help="HTTP port of a frontend, which the cluster monitors.",
 )
 def command(basics: Basics, port: int) -> Recipe:
     """Print a group with HAProxy and its address.

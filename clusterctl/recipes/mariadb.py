@@ -1,4 +1,4 @@
-"""MariaDB as Debian packages it, on a disk that moves with it."""
+"""MariaDB from Debian's packages, on a mirrored or shared disk."""
 
 from clusterctl.recipes._disk import EXISTING_DATABASE, REQUIRE_ON_DISK, Disk, with_disk
 from clusterctl.recipes._recipe import Basics, Piece, Recipe, Step, recipe

@@ -1,4 +1,4 @@
-"""An NFS export on a disk that moves with it, served by NFS-Ganesha.
+"""An NFS export on a mirrored or shared disk, served by NFS-Ganesha.
 
 The kernel has one NFS server for each machine, with one list of clients. With a Ganesha for each
 group, several exports run side by side and move on their own.
@@ -69,7 +69,7 @@ def _network(text: str) -> str:
     multiple=True,
     type=Parsed("network", _network),
     metavar="NETWORK",
-    help="Network or address that may read and write. Repeatable."
+    help="Network or address that may read and write the export; can be repeated."
     "  [default: the network of --address]",
 )
 def command(basics: Basics, disk: Disk, clients: tuple[str, ...]) -> Recipe:

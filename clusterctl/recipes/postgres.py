@@ -1,4 +1,4 @@
-"""PostgreSQL as Debian packages it, on a disk that moves with it."""
+"""PostgreSQL from Debian's packages, on a mirrored or shared disk."""
 
 import ipaddress
 import re
@@ -73,7 +73,7 @@ rm -f $data/postmaster.pid
     "--release",
     type=click.IntRange(10, 99),
     help="Major version of PostgreSQL: Debian 13 has 17, Debian 12 has 15."
-    f"  [default: the one on the servers, else {_DEFAULT_RELEASE}]",
+    f"  [default: the version installed on the servers, otherwise {_DEFAULT_RELEASE}]",
 )
 def command(basics: Basics, disk: Disk, release: int | None) -> Recipe:
     """Print a group with PostgreSQL, its disk and its address.

@@ -17,7 +17,9 @@ from clusterctl.recipes._recipe import Basics, Parsed, Piece, Recipe, Step, reci
     help="The program and its arguments, quoted as in a shell. It must stay in the foreground.",
 )
 @click.option(
-    "--port", type=click.IntRange(1, 65535), help="It has started when this TCP port answers."
+    "--port",
+    type=click.IntRange(1, 65535),
+    help="TCP port that accepts connections once the program has started.",
 )
 def command(basics: Basics, line: str, port: int | None) -> Recipe:
     """Print a group with a program that the cluster runs itself, without a unit.

@@ -1,4 +1,4 @@
-"""Anything that one command starts and another one stops."""
+"""A service that is controlled by a start command and a stop command."""
 
 import click
 
@@ -6,13 +6,15 @@ from clusterctl.recipes._recipe import Basics, Piece, Recipe, Step, recipe
 
 
 @recipe(needs_address=False)
-@click.option("--start", required=True, metavar="LINE", help="Shell command that starts it.")
-@click.option("--stop", required=True, metavar="LINE", help="Shell command that stops it.")
+@click.option(
+    "--start", required=True, metavar="LINE", help="Shell command that starts the service."
+)
+@click.option("--stop", required=True, metavar="LINE", help="Shell command that stops the service.")
 @click.option(
     "--status",
     metavar="LINE",
-    help="Shell command that exits with 0 while it runs on this server, and otherwise with 3. "
-    "Without it, neither a crash nor a second instance is noticed.",
+    help="Shell command that exits with 0 while the service runs on this server, and otherwise "
+    "with 3. Without this command, neither a crash nor a second instance is noticed.",
 )
 def command(basics: Basics, start: str, stop: str, status: str | None) -> Recipe:
     """Print a group with a start script and a stop script.

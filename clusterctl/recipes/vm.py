@@ -1,4 +1,4 @@
-"""A virtual machine of QEMU, whose image lies on a disk that moves with it."""
+"""A QEMU virtual machine with its image on a mirrored or shared disk."""
 
 import click
 
@@ -8,12 +8,18 @@ from clusterctl.recipes._recipe import Basics, Piece, Recipe, Step, recipe
 
 @recipe(needs_address=False)
 @with_disk
-@click.option("--memory", default="2GiB", show_default=True, metavar="SIZE", help="Its memory.")
+@click.option(
+    "--memory",
+    default="2GiB",
+    show_default=True,
+    metavar="SIZE",
+    help="Memory size of the virtual machine.",
+)
 @click.option(
     "--image",
     required=True,
     metavar="PATH",
-    help="Image in the format qcow2. It is copied to the disk at the very first start.",
+    help="qcow2 image, which is copied to the disk when the virtual machine first starts.",
 )
 def command(basics: Basics, disk: Disk, memory: str, image: str) -> Recipe:
     """Print a group with a virtual machine and its disk.

@@ -1,4 +1,4 @@
-"""A web server as systemd runs it, behind an address that moves with it."""
+"""A web server that runs as a systemd service, with a floating IP address."""
 
 import click
 
@@ -7,20 +7,25 @@ from clusterctl.recipes._recipe import UNIT, Basics, Piece, Recipe, Step, recipe
 
 @recipe()
 @click.option(
-    "--service", "unit", type=UNIT, default="nginx", show_default=True, help="Its unit of systemd."
+    "--service",
+    "unit",
+    type=UNIT,
+    default="nginx",
+    show_default=True,
+    help="systemd unit of the web server.",
 )
 @click.option(
     "--port",
     type=click.IntRange(1, 65535),
     default=80,
     show_default=True,
-    help="Port where it speaks HTTP; it is monitored.",
+    help="HTTP port of the web server, which the cluster monitors.",
 )
 @click.option(
     "--config",
     metavar="PATH",
-    help="File or folder to keep equal, such as /etc/nginx. The first server's files replace "
-    "those of the others, which are saved.",
+    help="File or directory to synchronise between the servers, such as /etc/nginx. The first "
+    "server's files replace those on the other servers; the replaced files are saved.",
 )
 def command(basics: Basics, unit: str, port: int, config: str | None) -> Recipe:
     """Print a group with a web server and its address.

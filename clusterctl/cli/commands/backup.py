@@ -37,8 +37,9 @@ def command() -> None:
 def save(cli: CliContext, file: Path, with_secrets: bool, output: str) -> ExitCode:
     """Write a backup to FILE (mode 0600).
 
-    It contains the specs, accounts, audit log, pauses, drains and sync state. Anyone who can read a
-    backup with secrets can act as a server of the cluster, so protect it like a password.
+    The backup contains the specs, accounts, audit log, pauses, drains and sync state. Anyone who
+    can read a backup with secrets can act as a server of the cluster, so protect it like a
+    password.
     """
     saved = asyncio.run(_save(cli, file, with_secrets=with_secrets))
     manifest = saved.manifest
@@ -138,13 +139,14 @@ def restore(
     ]
     lines.append(
         f"warning: a server that left or was replaced after {created} knows keys that are in use "
-        f"again, such as that of synchronised files; if there is one, finish with: {rotate}"
+        "again, such as the key for synchronised files; if there is such a server, finish with: "
+        f"{rotate}"
     )
     if todo.revival.accounts:
         lines.append(f"warning: users and tokens that were removed after {created} are valid again")
     lines.append(
-        "next: on each other server `clusterctl cluster join - --discard-store …` with a token of "
-        f"this one; then here `{NEXT}`"
+        "next: on each other server `clusterctl cluster join - --discard-store …` with a token "
+        f"from this server; then on this server `{NEXT}`"
     )
     click.echo(json.dumps(data) if output == "json" else "\n".join(lines))
     return ExitCode.DONE

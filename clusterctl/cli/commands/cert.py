@@ -119,8 +119,9 @@ async def _others(cli: CliContext, own: str, now: datetime) -> tuple[list[dict[s
 def renew(timeout_s: float, output: str) -> ExitCode:
     """Renew this server's certificates, even if they have expired.
 
-    A server without the CA key requests them from a server that has it, so renew the voting servers
-    first. Nothing is restarted. To replace the CA itself, use `clusterctl cluster rotate-ca`.
+    A server without the CA key requests its certificates from a server that has the key, so renew
+    the voting servers first. Nothing is restarted. To replace the CA itself, use `clusterctl
+    cluster rotate-ca`.
     """
     from clusterctl.host.layout import BootstrapError, Layout
 
@@ -129,7 +130,9 @@ def renew(timeout_s: float, output: str) -> ExitCode:
         names = asyncio.run(asyncio.wait_for(_renew(layout), timeout_s))
     except TimeoutError:
         text = f"no enrolment service answered within {timeout_s:.0f} s"
-        raise Failure(text, ExitCode.TIMEOUT, f"{RENEW} on a voting server, then here") from None
+        raise Failure(
+            text, ExitCode.TIMEOUT, f"{RENEW} on a voting server, then on this server"
+        ) from None
     except BootstrapError as error:
         raise Failure(str(error), ExitCode.FAILED) from error
     rows = [row for row in _own(layout, datetime.now(UTC)) if row["name"] in names]

@@ -119,7 +119,7 @@ def init(
             "addresses": list(identity.addresses),
             "changed": changed,
         },
-        f"cluster {name} begins on {server}\n"
+        f"cluster {name} was created on {server}\n"
         "next: clusterctl cluster token, then on each other server: clusterctl cluster join -",
     )
 
@@ -290,9 +290,9 @@ def join(
 def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
     """Remove SERVER from the cluster permanently.
 
-    This removes its spec, its store membership and its access. Run it on another server. SERVER
-    must run no groups (`clusterctl drain SERVER`), and its agent must be stopped. The remaining
-    servers must keep the store's quorum. If this command is interrupted, run it again.
+    This removes the server's spec, store membership and access. Run this command on another server.
+    SERVER must run no groups (`clusterctl drain SERVER`), and its agent must be stopped. The
+    remaining servers must keep the store's quorum. If this command is interrupted, run it again.
     """
     from clusterctl.bootstrap import departed
 
@@ -317,7 +317,7 @@ def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
     wipe = "systemctl disable --now clusterctl-etcd clusterctl-enrolment"
     todo = [
         f"on {name}: {wipe}, then remove /etc/clusterctl",
-        f"to invalidate its keys: {departed.rotate_command(cli.settings().cluster)}",
+        f"to invalidate the server's keys: {departed.rotate_command(cli.settings().cluster)}",
     ]
     valid = departed.still_valid(name)
     text = "\n".join([*steps, valid, *(f"next: {line}" for line in todo)])
@@ -402,7 +402,7 @@ def rotate_key(lost: bool, output: str) -> None:
     count, others = _run(work())
     done = "the old key is no longer valid on this server"
     if count > 1:
-        done = "the new key is now valid beside the old one"
+        done = "the new key is now valid in addition to the old key"
     again = f"\nnext: {cluster_key.AGAIN}" if count > 1 else ""
     if lost:
         again = "\nnext: clusterctl config reset-key; then clusterctl resume"
@@ -449,7 +449,8 @@ def _wait_for_vote(layout: Any, identity: Any, wait_s: float, *, installed: bool
         look = "see why with `journalctl -u clusterctl-etcd`"
         start = f"start etcd with `{START_ETCD}`"
         raise Failure(
-            f"{identity.server} is enrolled, but its etcd is not a voter after {wait_s:.0f} s",
+            f"{identity.server} is enrolled, but its etcd is not a voting member after "
+            f"{wait_s:.0f} s",
             ExitCode.TIMEOUT,
             f"{look if installed else start}, then repeat this",
         )

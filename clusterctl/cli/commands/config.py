@@ -161,8 +161,8 @@ def forget(cli: CliContext, resource: str, said: str | None) -> ExitCode:
     """Remove all versions of a deleted RESOURCE from the store.
 
     The files on the servers are kept. If the list of versions is damaged, this also works while
-    RESOURCE exists. The server that runs it, or starts it next, then publishes its files as the
-    first version.
+    RESOURCE exists. The server that runs the resource, or starts it next, then publishes its files
+    as the first version.
     """
 
     async def forget_damaged() -> bool:
@@ -186,7 +186,7 @@ def forget(cli: CliContext, resource: str, said: str | None) -> ExitCode:
 
     async def work(connection: Connection, archive: ConfigArchive) -> ExitCode:
         if resource in await _resources(cli, connection):
-            message = f"{resource} still exists, and needs its versions"
+            message = f"{resource} still exists, so its stored versions are still needed"
             raise Failure(message, ExitCode.REFUSED, f"clusterctl delete resource/{resource}")
         await archive.forget()
         click.echo(f"all versions of {resource} are removed")
@@ -241,7 +241,10 @@ def allow(cli: CliContext) -> ExitCode:
             try:
                 for server in servers:
                     if server.name in gone:  # Only a join may end its read-only access.
-                        click.echo(f"{server.name} is skipped: it was given up or replaced")
+                        click.echo(
+                            f"{server.name} is skipped: the server was declared lost or was "
+                            "replaced"
+                        )
                         continue
                     await admit_agent(admin, connection.keys, server.name)
                     click.echo(f"{server.name} may publish files")
@@ -265,7 +268,10 @@ def _with_archive(
                 return await work(connection, archive)
             known = await _resources(cli, connection)
         if resource in known:
-            message = f"{resource} has no version yet: its first start publishes one"
+            message = (
+                f"{resource} has no stored version yet: the first version is published when the "
+                "resource starts"
+            )
             raise Failure(message, ExitCode.FAILED, "clusterctl status")
         message = f"there is no config-sync resource {resource!r}{suggestion(resource, known)}"
         raise Failure(message, ExitCode.USAGE, "clusterctl get resources")

@@ -64,19 +64,19 @@ def command(
         return _edit_folder(cli, folder, port or 0, print_url=print_url)
     if stop:
         ran = local_console.ask(cli.settings(), {"stop": True}, start=False) is not None
-        click.echo("the console is stopped" if ran else "no console is served from here")
+        click.echo("the console is stopped" if ran else "this machine is not serving a console")
         return ExitCode.DONE
     urls, code = ([], "") if local or port else asyncio.run(_of_listeners(cli, Role(role)))
     remarks = [f"also served at {url}" for url in urls[1:]]
     if not urls:
         question = {"who": who(), "role": role, "port": port}
         if (answer := local_console.ask(cli.settings(), question, start=True)) is None:
-            raise Failure("the console has just ended", ExitCode.FAILED, "try again")
+            raise Failure("the console process has just exited", ExitCode.FAILED, "try again")
         port, code = answer["port"], answer["code"]
         urls = [f"http://127.0.0.1:{port}"]
         remarks = [
             f"from another machine, first run: ssh -L {port}:127.0.0.1:{port} {who()}",
-            "it runs in the background; to end it: clusterctl console --stop",
+            "the console runs in the background; to stop it: clusterctl console --stop",
         ]
     click.echo(f"{urls[0]}/login/link?code={code}")
     if not print_url:
@@ -92,14 +92,16 @@ def _edit_folder(cli: CliContext, folder: Path, port: int, *, print_url: bool) -
     def announce(url: str) -> None:
         click.echo(url)
         if not print_url:
-            click.echo("anyone on this machine with this link can edit the files; Ctrl-C ends it")
+            click.echo(
+                "anyone on this machine with this link can edit the files; Ctrl-C stops the console"
+            )
 
     try:
         with suppress(KeyboardInterrupt):
             asyncio.run(FolderEditor(folder.resolve(), cli.types()).run(port, announce))
     except OSError as error:
         text = f"port {port} cannot be used: {error.strerror}"
-        raise Failure(text, ExitCode.FAILED, "choose another one with --port") from None
+        raise Failure(text, ExitCode.FAILED, "choose another port with --port") from None
     return ExitCode.DONE
 
 

@@ -42,7 +42,7 @@ def command(
     """
     require_paths(paths, "convert")
     if in_place and (output == "json" or "-" in paths):
-        raise click.UsageError("--in-place takes neither -o json nor standard input")
+        raise click.UsageError("--in-place cannot be combined with -o json or standard input")
     types, warnings = cli.types(), list[SpecProblem]()
     originals = read_sources(paths, sys.stdin.buffer, warnings)
     sources = [_recoded(source, encoding) if encoding else source for source in originals]
@@ -54,7 +54,10 @@ def command(
         click.echo((_as_json(texts) if output == "json" else joined(texts)).encode(), nl=False)
         return ExitCode.DONE
     if any(warning.code == "W0003" for warning in warnings):
-        message = "nothing was rewritten: a wrong guess of the code page would destroy text"
+        message = (
+            "nothing was rewritten: the encoding is unknown, and a wrong guess would corrupt the "
+            "text"
+        )
         raise Failure(
             message, ExitCode.USAGE, "add --encoding cp1252, or the files' actual encoding"
         )

@@ -58,7 +58,7 @@ def command(
         wanted = [any_object(cli, ref)]
     if any(one.kind == "Operation" for one in wanted):
         raise click.UsageError(
-            "operations cannot be deleted: they end by themselves and expire after an hour"
+            "operations cannot be deleted: they finish automatically and expire after an hour"
         )
 
     async def work() -> tuple[list[str], int]:

@@ -58,7 +58,7 @@ def command(
     """
     if os.geteuid() != 0:
         raise Failure(
-            "the demo needs root, because it makes a lab of network and process namespaces",
+            "the demo needs root, because its lab uses network and process namespaces",
             ExitCode.NOT_PERMITTED,
             f"sudo {' '.join(sys.argv)}",
         )

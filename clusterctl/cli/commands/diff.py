@@ -45,7 +45,9 @@ def command(
         request = Request(read_specs(paths, cli.types(), "compare"), source, prune)
         changes, lines, following = asyncio.run(_of_files(cli, paths, request))
     elif paths or prune:
-        raise click.UsageError("--rev compares two revisions: it takes neither files nor --prune")
+        raise click.UsageError(
+            "--rev compares two revisions: it cannot be combined with files or --prune"
+        )
     else:
         changes, lines, following = asyncio.run(_of_revisions(cli, rev))
     if output == "json":

@@ -97,7 +97,9 @@ def _opened(device: str, flags: int) -> Iterator[int]:
         descriptor = os.open(device, flags | os.O_DIRECT | os.O_CLOEXEC)
     except OSError as error:
         if error.errno == errno.EBUSY:
-            text = f"{device} is in use on this server (mounted, or part of something)"
+            text = (
+                f"{device} is in use on this server (mounted, or held by another device or program)"
+            )
             raise Failure(text, ExitCode.REFUSED) from None
         code = ExitCode.NOT_PERMITTED if error.errno == errno.EACCES else ExitCode.USAGE
         raise Failure(f"{device}: {error.strerror}", code) from None

@@ -66,7 +66,7 @@ async def _run(cli: CliContext) -> tuple[Check, ...]:
         ports = await check_ports(connection, context)
     text = "synchronised files or password hashes are unprotected in the store"
     more = (Check("protection", "cluster", Result.WARN, text, PROTECT),) if exposed else ()
-    text = "it has left or was lost, but its keys still work"
+    text = "the server has left or was lost, but its keys still work"
     rotate = departed.rotate_command(connection.keys.cluster)
     valid = tuple(Check("departed-keys", name, Result.WARN, text, rotate) for name in gone)
     return more + valid + run_checks(context) + ports

@@ -21,8 +21,8 @@ from reconciler.spec_revisions import load_stored
 @path_options
 @click.option(
     "--source",
-    help="Source whose objects the files should contain (default: that of the objects in the "
-    "files).",
+    help="Compare the files with the objects of this source (default: the source that owns the "
+    "objects in the files).",
 )
 @output_option("text", "json")
 @click.pass_obj
@@ -69,7 +69,7 @@ def _spec_lines(drift: SpecDrift | None, revision: str) -> Iterator[str]:
         return
     yield f"Spec drift ({revision} → {drift.files})"
     if drift.unknown:
-        yield f"  not known now: {drift.unknown}; next: clusterctl sync status"
+        yield f"  cannot be determined now: {drift.unknown}; next: clusterctl sync status"
     elif not drift.differences:
         yield "  none"
     for difference in drift.differences:

@@ -40,7 +40,8 @@ from specs.errors import SpecErrors
 def command(cli: CliContext, ref: str, stop: bool, options: ApplyOptions) -> ExitCode:
     """Open an object in $VISUAL or $EDITOR, and apply the saved result.
 
-    Its scripts are placed in the same directory. An edit that cannot be applied is kept in a file.
+    The object's scripts are placed in the directory of the edited file. An edit that cannot be
+    applied is kept in a file.
     """
     editor = _editor()
     target, base = asyncio.run(read_for_editing(cli, ref))
@@ -133,9 +134,11 @@ def _ways_out(conflict: EditConflict, ref: Ref, base: StoredObject, path: Path) 
     lines = [
         conflict.message,
         "nothing was applied; you can",
-        "  keep theirs: do nothing",
-        f"  take yours:  clusterctl apply {shlex.join(words)}",
+        "  keep the other user's change: do nothing",
+        f"  apply your version: clusterctl apply {shlex.join(words)}",
     ]
     if conflict.theirs is not None:
-        lines.append(f"  have both:   clusterctl edit {ref.short}, and make your change again")
+        lines.append(
+            f"  keep both changes: clusterctl edit {ref.short}, and make your change again"
+        )
     return Failure("\n".join(lines), conflict.code)

@@ -211,6 +211,6 @@ def _rows(view: ServerView, style: Style, wall: float) -> list[tuple[str, ...]]:
         when = age(test_view.age_s) if test_view.age_s is not None else "?"
         state = "unknown" if not test_view.live else "ok" if test_view.test.ok else "failed"
         detail = reason_of((test_view.test.detail,))
-        text = f"{detail}, {when} ago" + ("" if test_view.live else " (server is away)")
+        text = f"{detail}, {when} ago" + ("" if test_view.live else " (server is not online)")
         rows.append((view.name, device, test_view.by, style.mark(state, text), fence, drilled))
     return rows

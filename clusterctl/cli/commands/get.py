@@ -115,7 +115,10 @@ def _selected(cli: CliContext, words: tuple[str, ...]) -> dict[str, frozenset[st
             stored = stored_names(cli)
         except (Failure, SpecError, StoreError, RepositoryError, OSError) as error:
             cause = explained(error) or error
-            text = f"{no_kind.message}\nit could not be looked up as a name either: {cause}"
+            text = (
+                f"{no_kind.message}\nthe word could not be looked up as an object name either: "
+                f"{cause}"
+            )
             raise UsageError(text) from error
         if all(ref.name != no_kind.word for ref in refs_of(stored)):
             raise

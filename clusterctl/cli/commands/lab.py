@@ -81,7 +81,7 @@ def _lab(directory: Path | None) -> "Plan":
         text = "no lab of this checkout is up"
         raise Failure(text, ExitCode.FAILED, "clusterctl lab up --detach, or --dir DIRECTORY")
     found = ", ".join(str(each) for each in running)
-    raise Failure(f"several labs are up: {found}", ExitCode.USAGE, "choose one with --dir")
+    raise Failure(f"several labs are up: {found}", ExitCode.USAGE, "choose a lab with --dir")
 
 
 def _report(output: str, data: dict[str, Any], text: str) -> None:

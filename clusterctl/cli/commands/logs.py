@@ -134,7 +134,9 @@ async def _local(name: str, query: LogQuery, show: Callable[[Logs], None]) -> No
 
     ref = parse_ref(name) if "/" in name else Ref("Resource", name)
     if ref.kind == "Group":
-        raise click.UsageError("only the store knows a group's resources: name resource/NAME")
+        raise click.UsageError(
+            "a group's resources cannot be listed without the store: specify resource/NAME"
+        )
     config, found, batch = load_config(DEFAULT_CONFIG), False, LogBatch()
     async with aclosing(answers(config, query_about(query, ref, None), {})) as batches:
         async for data in batches:

@@ -29,7 +29,7 @@ _OTHER = click.option(
     "--server",
     type=SERVER,
     metavar="NAME",
-    help="Server whose copy is meant (default: the secondary).",
+    help="Server that holds the copy to act on (default: the secondary).",
 )
 
 
@@ -204,9 +204,9 @@ def isolate(
 ) -> ExitCode:
     """Detach the secondary as a snapshot for a backup.
 
-    It rejoins automatically after the time given by --for. Until then, the group cannot fail over
-    to that server, because only the primary has all data. To read the snapshot without changing it:
-    mount -o ro,noload,loop FILE DIRECTORY.
+    The secondary rejoins the mirror automatically after the time given by --for. Until then, the
+    group cannot fail over to that server, because only the primary has all data. To read the
+    snapshot without changing it: mount -o ro,noload,loop FILE DIRECTORY.
     """
     return _of_side(cli, "mirror-isolate", name, server, options, seconds=for_s)
 
@@ -342,5 +342,5 @@ def _other_side(view: MirrorView) -> str:
     other = view.other
     if other is None or view.serving is None:
         names = ", ".join(side.server for side in view.sides)
-        raise Failure(f"choose a side with --server ({names})", ExitCode.USAGE, _look(view.name))
+        raise Failure(f"choose a copy with --server ({names})", ExitCode.USAGE, _look(view.name))
     return other.server

@@ -65,7 +65,9 @@ async def _begin(cli: CliContext, ref: Ref, for_s: float, reason: str, output: s
         override = await control.begin_override(connection, ref, for_s, reason)
     if output == "text":
         click.echo(clean(f"{ref.short} is overridden {exemption_words(override)}"))
-        click.echo("your changes are reverted then, unless they are also in the files")
+        click.echo(
+            "your changes are reverted when the override ends, unless they are also in the files"
+        )
 
 
 async def _end(cli: CliContext, ref: Ref, output: str) -> None:

@@ -77,7 +77,7 @@ def command(
         save_plan(plan, cli.settings().cluster, save)
         following = f"clusterctl apply --plan {shlex.quote(str(save))}"
     if plan.holds:
-        click.echo(f"next: correct the files, or confirm it: {following} --yes", err=True)
+        click.echo(f"next: correct the files, or confirm the change: {following} --yes", err=True)
         return ExitCode.REFUSED
     if save is not None or not plan.proposal.nothing:
         click.echo(f"next: {following}", err=True)

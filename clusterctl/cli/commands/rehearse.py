@@ -33,7 +33,7 @@ def command(
 ) -> ExitCode:
     """Inject these faults into a lab on this machine, and show what a client sees.
 
-    This requires root. The lab has your groups, addresses and ports, with stand-ins for programs
+    This requires root. The lab has your groups, addresses and ports, with placeholders for programs
     and disks. The real cluster is only read. Exit 1 if a group stays unavailable.
     """
     from clusterctl.lab.forecast.rehearsal import Rehearsal

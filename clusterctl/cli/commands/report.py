@@ -61,7 +61,9 @@ def command(
     for text in found.missing:
         click.echo(f"missing: {clean(text)}", err=True)
     click.echo(f"{path}: {len(found.events)} events, {len(found.logs)} lines of logs")
-    click.echo(f"secrets removed: {removed}, see removed.txt; look through it before you send it")
+    click.echo(
+        f"secrets removed: {removed}, see removed.txt; review the archive before you send it"
+    )
     return ExitCode.DONE
 
 

@@ -58,7 +58,7 @@ def command(cli: CliContext, target: str, yes: bool, dry_run: bool, output: str)
         click.echo(cli.style.plain(text), err=output == "json")
 
     if pause is None:
-        say(f"{target} has no pause of its own" if others else f"{target} is not paused")
+        say(f"{target} is not paused individually" if others else f"{target} is not paused")
     else:
         say("after the pause:" if actions else "nothing will be started, stopped, moved or fenced")
     for action in actions:

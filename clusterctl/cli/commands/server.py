@@ -75,5 +75,5 @@ def shutdown(cli: CliContext, **given: Any) -> ExitCode:
 @command.command(cls=ClusterCommand)
 @click.pass_obj
 def cancel(cli: CliContext) -> ExitCode:
-    """Cancel a reboot or shutdown, or stop waiting for its server."""
+    """Cancel a reboot or shutdown, or stop waiting for the server to come back."""
     return procedures.cancel(cli, ProcedureKind.SERVER_REBOOT, ProcedureKind.SERVER_SHUTDOWN)

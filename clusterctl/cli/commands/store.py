@@ -39,7 +39,7 @@ command.add_command(recover)
     type=SERVER,
     multiple=True,
     metavar="SERVER",
-    help="Do not wait for this server's report.",
+    help="Do not wait for this server to report its state.",
 )
 @click.option(
     "--off",
@@ -105,10 +105,10 @@ async def _restored(
             click.echo(json.dumps({"generation": generation, "inDoubt": list(left)}))
         if left:
             raise Failure(
-                f"generation {generation} has begun; not proven yet that nothing from before runs "
-                f"on {', '.join(left)}",
+                f"generation {generation} has begun; groups from before the restore may still be "
+                f"running on {', '.join(left)}",
                 ExitCode.TIMEOUT,
-                f"start its agent, or: clusterctl fence confirm {left[0]}",
+                f"start the server's agent, or: clusterctl fence confirm {left[0]}",
             )
         if output != "json":
             text = f"generation {generation} has begun; nothing from before the restore still runs"
@@ -154,7 +154,7 @@ async def _repair(cli: CliContext, output: str, *, anyway: bool) -> ExitCode:
     async with connected(cli) as connection:
         alarms = {m.alarm for m in await connection.store.members() if m.alarm}
     if DAMAGED in alarms:
-        text = f"refused: {DAMAGED}; a damaged member is replaced, not repaired"
+        text = f"refused: {DAMAGED}; a damaged store member cannot be repaired and must be replaced"
         raise Failure(text, ExitCode.REFUSED, "clusterctl doctor")
     if not alarms and not anyway:
         if output == "json":

@@ -192,13 +192,13 @@ async def _follow(
         try:
             status = await running
         except asyncio.CancelledError:
-            text = "the syncer has stopped; nothing was applied in part"
+            text = "the syncer has stopped; no change was partially applied"
             this = asyncio.current_task()
             interrupted = policy.once or (this is not None and this.cancelling())
             code = ExitCode.INTERRUPTED if interrupted else ExitCode.DONE
             raise Failure(text, code, "clusterctl sync status") from None
     if status is None:
-        raise Failure("another syncer is elected", ExitCode.CONFLICT, "clusterctl sync now")
+        raise Failure("another syncer is active", ExitCode.CONFLICT, "clusterctl sync now")
     return _EXIT_CODES.get(status.state, ExitCode.REFUSED)
 
 

@@ -30,16 +30,22 @@ def command() -> None:
 def _words(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[str, ...]:
     """Split the update command into arguments. Refuse shell syntax, because no shell is used."""
     if len(text) > MAX_COMMAND_LENGTH:
-        raise click.BadParameter(f"it is longer than {MAX_COMMAND_LENGTH} characters; use a script")
+        raise click.BadParameter(
+            f"the command is longer than {MAX_COMMAND_LENGTH} characters; use a script"
+        )
     try:
         words = shlex.split(text)
     except ValueError as error:
         raise click.BadParameter(str(error).lower()) from None
     if not words:
-        raise click.BadParameter("it is empty; to reboot only, write --command true --reboot")
+        raise click.BadParameter(
+            "the command is empty; to reboot only, write --command true --reboot"
+        )
     unquoted = re.sub(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*\"""", "", text.strip())
     if re.search(r"[;&|<>$`\n]", unquoted) or "=" in words[0]:
-        raise click.BadParameter(f"it is not run by a shell; write: sh -c {shlex.quote(text)}")
+        raise click.BadParameter(
+            f"the command is not run by a shell; write: sh -c {shlex.quote(text)}"
+        )
     return tuple(words)
 
 
@@ -62,9 +68,14 @@ def _words(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[str
 )
 @options.move_back_option
 @options.stop_groups_option
-@options.duration_option("--settle", "settle_s", 10.0, "How long a server runs before it is judged")
 @options.duration_option(
-    "--command-timeout", "command_timeout_s", 7200.0, "Halt if the command takes longer; it runs on"
+    "--settle", "settle_s", 10.0, "Time to wait before checking the health of an updated server"
+)
+@options.duration_option(
+    "--command-timeout",
+    "command_timeout_s",
+    7200.0,
+    "Timeout for the command, after which the update halts without killing the command",
 )
 @options.step_timeout_option
 @options.comment_option

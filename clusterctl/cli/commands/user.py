@@ -92,7 +92,7 @@ def password(cli: CliContext, name: str) -> ExitCode:
 @click.argument("name")
 @click.pass_obj
 def logout(cli: CliContext, name: str) -> ExitCode:
-    """End all sessions of NAME, written as in `clusterctl audit`."""
+    """End all sessions of the user NAME. Write NAME as `clusterctl audit` shows it."""
     count = with_accounts(cli, lambda accounts: accounts.end_sessions(name))
     click.echo(f"sessions ended: {count}")
     return ExitCode.DONE

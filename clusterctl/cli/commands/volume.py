@@ -85,7 +85,7 @@ def gate(
     if changed and not check and root == "/":
         _reload()
     if images and not check and root == "/":
-        click.echo(f"making {len(images)} initramfs images again, which takes a while", err=True)
+        click.echo(f"rebuilding {len(images)} initramfs images, which takes a while", err=True)
         initramfs.update()
     _tell(devices, [*changed, *images], check=check)
     for line in _fstab(devices):
@@ -169,7 +169,10 @@ def _fstab(devices: list[str]) -> Iterable[str]:
         except device.Unusable:
             continue
         if line:
-            yield f"line {line} of /etc/fstab mounts {name}: remove it, or write noauto,nofail"
+            yield (
+                f"line {line} of /etc/fstab mounts {name}: remove the line, or add the options "
+                "noauto,nofail"
+            )
 
 
 @command.command(cls=ClusterCommand)

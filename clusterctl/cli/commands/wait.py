@@ -169,7 +169,7 @@ def _hopeless(cluster: ClusterState, ref: Ref, text: str) -> Failure | None:
         operation = cluster.records.operations[ref.name]
         if operation.finished_wall is None:
             return None
-        return Failure(f"it ended: {text} {operation.result}".rstrip(), ExitCode.FAILED)
+        return Failure(f"the operation ended: {text} {operation.result}".rstrip(), ExitCode.FAILED)
     if ref.kind == "Resource" and cluster.specs is not None:
         ref = Ref("Group", cluster.specs.resources[ref.name].spec.group)
     if ref.kind != "Group" or not cluster.group(ref.name).needs_person:

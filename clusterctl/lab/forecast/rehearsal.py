@@ -73,7 +73,9 @@ class Rehearsal:
     ) -> None:
         specs = subject.specs
         if len(specs.servers) > plan.SERVER_LIMIT or len(specs.resources) > MAX_RESOURCES:
-            text = f"a lab takes {plan.SERVER_LIMIT} servers and {MAX_RESOURCES} resources at most"
+            text = (
+                f"a lab supports {plan.SERVER_LIMIT} servers and {MAX_RESOURCES} resources at most"
+            )
             raise Failure(text, ExitCode.USAGE, "clusterctl simulate")
         self._subject, self._faults, self._watch_s, self._say = subject, faults, watch_s, say
         self._stand_ins = StandIns(specs)
@@ -98,7 +100,7 @@ class Rehearsal:
     async def _play(self, lab: plan.Plan, client: _Client) -> Outcome:
         cli = CliContext(Choice(context=str(lab.directory / "context.yaml")))
         async with connected(cli) as connection, client:
-            self._say("starting stand-ins of the groups")
+            self._say("starting placeholder services for the groups")
             # Bypass the checks of `apply`, which would refuse addresses outside the lab's networks.
             await connection.repository.apply(
                 self._stand_ins.texts(lab),
@@ -123,7 +125,9 @@ class Rehearsal:
         specs, records = self._subject.specs, self._subject.records
         cold = simulate(Subject(specs, dict.fromkeys(specs.servers, True), 0.0), Faults())
         starting = {group.name for group in cold.groups if group.serves}
-        await client.until(lambda: starting <= client.serving, "the stand-ins did not start")
+        await client.until(
+            lambda: starting <= client.serving, "the lab's placeholder services did not start"
+        )
         for group in self._stand_ins.groups:
             if client.servers[group] not in ([], [self._places.get(group)]):
                 await operate(OperationKind.STOP, f"group/{group}", preempt=True)
@@ -138,7 +142,7 @@ class Rehearsal:
                 client.servers[group] == [there] and group in client.serving
                 for group, there in self._places.items()
             ),
-            "the stand-ins did not reach the servers of their groups",
+            "the lab's groups could not be moved to the servers that run them in the real cluster",
         )
         await asyncio.sleep(CALM_S)  # for the agents' first tests of their fence devices
 

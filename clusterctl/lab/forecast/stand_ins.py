@@ -184,7 +184,10 @@ class StandIns:
         for what, names in lacking.items():
             if names:
                 yield f"not in the lab: {what} {', '.join(sorted(names))}"
-        yield "stand-ins start at once; your programs and fence devices add their own time"
+        yield (
+            "the lab's placeholder services start immediately; your real programs and fence "
+            "devices will take additional time"
+        )
 
 
 def _address(address: str) -> dict[str, Any]:

@@ -92,7 +92,7 @@ def test_the_second_of_two_people_sees_both_versions(cluster: FakeCluster) -> No
     assert (result.code, "+  startup: manual" in theirs) == (4, True)
     assert "+  servers: [n1, n3]" in yours
     assert "manual" in text_of(cluster)
-    take_mine = yours.partition("take yours:  clusterctl")[2].splitlines()[0]
+    take_mine = yours.partition("apply your version: clusterctl")[2].splitlines()[0]
     assert cluster.run(*shlex.split(take_mine)).code == 0
     assert text_of(cluster) == GROUP.replace("n2", "n3")
 
@@ -114,7 +114,7 @@ def test_what_follows_git_is_not_edited_behind_its_back(cluster: FakeCluster) ->
     for words in (("edit", "web"), ("apply", cluster.file("b.yaml", GROUP + "# x\n"))):
         result = cluster.run(*words)
         assert (result.code, "clusterctl override group/web" in result.err) == (4, True)
-    assert "not known now: no syncer runs" in cluster.run("drift").out
+    assert "cannot be determined now: no syncer runs" in cluster.run("drift").out
 
 
 def test_spec_drift_and_state_drift_are_apart(cluster: FakeCluster) -> None:
