@@ -12,7 +12,7 @@ OFFSET_VARIABLE = "CLUSTERCTL_WALL_OFFSET_FILE"
 
 
 class MonotonicClock:
-    """`ports.clock.Clock` on CLOCK_MONOTONIC, which is the same for all processes of a server."""
+    """Implements `ports.clock.Clock` with CLOCK_MONOTONIC, which all local processes share."""
 
     def __init__(self) -> None:
         named = os.environ.get(OFFSET_VARIABLE)

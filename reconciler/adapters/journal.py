@@ -49,9 +49,9 @@ SECRET_WORDS = ("password", "secret", "token", "cluster_key")
 
 
 class Journal:
-    """The events of one agent.
+    """Records the events of one agent, and queues them for the store.
 
-    If the queue is full, the oldest are dropped; the file still has them.
+    If the queue is full, its oldest events are dropped. They remain in the local file.
     """
 
     def __init__(self, server: str, keys: Keys, clock: Clock, path: Path) -> None:
@@ -70,7 +70,7 @@ class Journal:
     def _recover(self) -> None:
         """Store the last events of the previous boot.
 
-        An event that is stored twice is still one event, because it has its own key.
+        Storing an event twice creates no duplicate, because each event always has the same key.
         """
         try:
             with self._path.open("rb") as file:
@@ -117,7 +117,7 @@ class Journal:
             self._urgent.set()
 
     def unstored(self, for_s: float) -> tuple[EventRecord, ...]:
-        """Return the newest queued events, if the store has accepted none for this long."""
+        """Return the newest queued events if the store has accepted none for `for_s` seconds."""
         if self._clock.now() - self._waits_since < for_s:
             return ()
         return tuple(self._queue)[-UNSTORED_SHOWN:]
@@ -132,8 +132,8 @@ class Journal:
     def _left_out(self, name: str, fields: Mapping[str, Any]) -> int | None:
         """Return how many similar events were skipped since the last recorded one.
 
-        None means that this one is skipped too. Without skipping, a long store outage would push
-        its first events out of the queue.
+        Return None if this event must be skipped too. Without skipping, the first events of a long
+        store outage would be pushed out of the queue.
         """
         like = (name, *(fields.get(word) for word in WHOM))
         now = self._clock.now()

@@ -15,9 +15,10 @@ _MAX_DEVICES = 1024
 
 
 class RegisteredPower:
-    """Chooses the type by the level's `type`.
+    """Creates the fence device for a fencing level, according to the level's `type`.
 
-    Equal levels share one device, so that a session opened by `prepare` is there when it is needed.
+    Equal levels share one device object, so that fencing can use a session that `prepare` opened
+    earlier.
     """
 
     def __init__(self, registry: Registry, clock: Clock) -> None:
@@ -38,7 +39,7 @@ class RegisteredPower:
         return self._devices[key]
 
     def outlets(self, level: Mapping[str, Any]) -> str:
-        """Return what the level's device switches, or "" if the level is invalid."""
+        """Return an ID of what the level's fence device switches, or "" for an invalid level."""
         try:
             with as_fence_error(level.get("type")):
                 return ", ".join(sorted(self._settings(level).outlets()))
@@ -46,7 +47,10 @@ class RegisteredPower:
             return ""
 
     def tells_whose(self, level: Mapping[str, Any]) -> bool:
-        """Return whether the level's device can report a GUID. An invalid level cannot."""
+        """Return whether the level's fence device can report the GUID of the machine it controls.
+
+        Return False for an invalid level.
+        """
         try:
             with as_fence_error(level.get("type")):
                 return self._settings(level).tells_whose

@@ -1,4 +1,7 @@
-"""Aligns the periodic work of one process to shared wake-ups, which cost more than the work."""
+"""Aligns the periodic tasks of a process, so that they wake up at the same moments.
+
+A wake-up costs more CPU time than the work that these tasks do.
+"""
 
 
 def until_tick(now: float, period_s: float) -> float:

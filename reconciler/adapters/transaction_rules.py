@@ -43,7 +43,10 @@ def _check_guard(transaction: Transaction, written: set[str]) -> None:
 
 
 def guard_value(transaction: Transaction) -> bytes | None:
-    """Return the value that identifies our own earlier attempt, or None without a guard."""
+    """Return the value of the transaction's guard key, or None if it has no guard.
+
+    Finding this value in the store shows that an earlier attempt of the same transaction succeeded.
+    """
     for operation in transaction.operations:
         if isinstance(operation, Put) and operation.key == transaction.guard:
             return operation.value
@@ -51,9 +54,10 @@ def guard_value(transaction: Transaction) -> bytes | None:
 
 
 def may_still_hold(transaction: Transaction, found: Mapping[str, KeyValue | None]) -> bool:
-    """Return whether another attempt under way could succeed after this one failed its compares.
+    """Return whether a concurrent attempt of a transaction could succeed after one has failed.
 
-    A `mod_revision` never returns, but a key that must not exist may be deleted in between.
+    A failed `mod_revision` comparison is final, because a key never gets an old revision again. But
+    a key that must not exist may be deleted in the meantime.
     """
     failed = []
     for compare in transaction.compares:

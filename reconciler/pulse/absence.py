@@ -1,8 +1,8 @@
-"""Detects that this machine was paused although its clock does not show it. Pure.
+"""Detects that this machine was paused although its clock does not show it. Does no I/O.
 
 The clock of a paused virtual machine stops, but its peers keep numbering their heartbeats. So the
-first heartbeats after the pause tell how long it lasted. The host may have queued them meanwhile;
-then no number is missing, but they arrive at once.
+gap in the sequence numbers shows how long the pause lasted. If the host queued the heartbeats
+during the pause, there is no gap, but they all arrive at once.
 """
 
 from reconciler.pulse.packet import Heartbeat
@@ -11,9 +11,10 @@ _REMEMBERED_S = 1.0  # a lead fades, so that extra heartbeats do not add up
 
 
 class Absence:
-    """The last heartbeat of each peer: its start id, sequence number, arrival time and lead.
+    """Detects pauses of this machine from the sequence numbers of its peers' heartbeats.
 
-    The lead is by how many seconds the numbers have lately run ahead of our clock.
+    For each peer it stores the start id, sequence number and arrival time of the last heartbeat. It
+    also stores by how many seconds the sequence numbers have recently run ahead of the local clock.
     """
 
     def __init__(self) -> None:

@@ -1,8 +1,8 @@
 """The canary: a normal-priority process that reports that it still gets CPU time.
 
-The heartbeat daemon has real-time priority. It runs even when nothing else does, and would then
-feed the watchdog of a machine that serves nobody. So it forks the canary, and `process` listens to
-it.
+The heartbeat daemon has real-time priority, so it runs even when no other process does. It would
+then feed the watchdog of a machine that serves no clients. To detect this, the daemon forks the
+canary and listens for its reports.
 """
 
 import ctypes
@@ -18,9 +18,9 @@ _HIGHEST_DESCRIPTOR = 4096
 
 
 class Canary:
-    """The canary process.
+    """A normal-priority child process that regularly reports that it gets CPU time.
 
-    `watch` starts it; the descriptor is readable whenever it has reported.
+    The method `watch` starts the process. Its descriptor becomes readable with each report.
     """
 
     def __init__(self) -> None:
@@ -36,7 +36,10 @@ class Canary:
         return self._pid > 0
 
     def watch(self, limit: float, now: float) -> None:
-        """Expect an ordinary process to run at least once in `limit` seconds; 0 ends the canary."""
+        """Require the canary process to report at least once every `limit` seconds.
+
+        A `limit` of 0 stops the canary.
+        """
         if limit and not self._limit:
             self._heard_at = now
         self._limit = limit
@@ -61,7 +64,7 @@ class Canary:
         return True
 
     def hear(self, now: float) -> None:
-        """Read the canary's reports, and notice its end."""
+        """Read the canary process's reports, and detect whether it has exited."""
         try:
             said = os.read(self._pipe, 4096)
         except BlockingIOError:
@@ -72,7 +75,7 @@ class Canary:
             self.close()
 
     def silent_for(self, now: float) -> float:
-        """Return the seconds since an ordinary process was seen to run; 0 if not watched."""
+        """Return the seconds since the canary process last reported, or 0 if it is turned off."""
         return max(0.0, now - self._heard_at) if self._limit else 0.0
 
     def is_stalled(self, now: float) -> bool:
@@ -90,7 +93,10 @@ class Canary:
 
 
 def _report_alive(pipe: int) -> NoReturn:
-    """Report regularly, in the child process. It keeps only the pipe, and ends with its parent."""
+    """Run the canary's loop in the child process, writing regularly to `pipe`.
+
+    The child closes all other descriptors, and exits when its parent does.
+    """
     try:
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
         os.dup2(pipe, 3)

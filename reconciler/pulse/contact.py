@@ -1,9 +1,9 @@
 """Decides whether groups may keep running while other servers may consider this one dead.
 
-A server that hears no majority, or is not heard by one, may lose its groups to others within half a
-second, even if the fence device only claims to have worked. So its groups are frozen, unless the
-store keeps confirming that this server still owns them. A confirmation counts from when it was
-requested. Pure; `freezing` uses it.
+A server that has no two-way contact with a majority may lose its groups to other servers within
+half a second. That happens even if the fence device falsely reports success. So the server freezes
+its groups, unless the store keeps confirming that it still owns them. The age of a confirmation is
+measured from its request. This module does no I/O; `freezing` uses it.
 """
 
 from dataclasses import dataclass, replace
@@ -13,9 +13,9 @@ from dataclasses import dataclass, replace
 class Contact:
     """The state of this server's two-way contact with a majority of the servers.
 
-    `since` is since when they and this server hear each other, `lost_since` since when they do not.
-    `storeless` means that the majority had no store when it was last heard, so no server could take
-    over a group.
+    `since` is the time at which the contact began, and `lost_since` the time at which it was lost.
+    `storeless` means that the majority had no working store when it was last heard, so no server
+    could take over a group.
     """
 
     since: float | None = None
@@ -24,10 +24,11 @@ class Contact:
 
 
 def follow(contact: Contact, now: float, linked: bool | None, storeless: bool) -> Contact:
-    """Return the new contact.
+    """Return the updated state of this server's contact with a majority of the servers.
 
-    `linked` None means that this server was paused and cannot tell. Then the contact starts again,
-    because the others may have acted meanwhile.
+    `linked` says whether there is contact now. It is None if this server was paused and cannot
+    tell. In that case the contact counts as new, because other servers may have acted during the
+    pause.
     """
     if linked is None:
         return replace(contact, since=None)
@@ -41,7 +42,8 @@ def follow(contact: Contact, now: float, linked: bool | None, storeless: bool) -
 def must_freeze(contact: Contact, now: float, within: float, confirmed_at: float) -> bool:
     """Return whether to freeze a group.
 
-    `within` is how long the store may take to confirm after the contact was lost.
+    `within` is the time in seconds that the store has, after contact with the majority was lost, to
+    confirm that this server owns the group.
     """
     if contact.lost_since is None or contact.storeless:
         return False
@@ -51,10 +53,11 @@ def must_freeze(contact: Contact, now: float, within: float, confirmed_at: float
 def may_thaw(
     contact: Contact, now: float, within: float, frozen_at: float, confirmed_at: float
 ) -> bool:
-    """Return whether a frozen group may go on.
+    """Return whether a frozen group may be thawed.
 
-    That needs a confirmation that was requested after the freeze. In addition, nobody may have
-    moved the group since: the confirmation is fresh, or a majority has been in contact ever since.
+    The store must have confirmed this server's ownership, in answer to a request made after the
+    freeze. It must also be certain that the group has not moved since. That is so if the
+    confirmation is recent, or if this server has been in contact with a majority ever since.
     """
     if confirmed_at <= frozen_at:
         return False

@@ -1,16 +1,19 @@
-"""Decides when the dead-man switch must kill what this server runs. Pure; `watch` uses it.
+"""Decides when the dead-man switch must kill this server's workloads. `watch` uses this module.
 
-Each entry of the kill list has the store-loss policy of its group:
+Each entry of the kill list has its group's policy for a loss of the store. The deadline is measured
+from the last lease renewal that the store confirmed.
 
-* `keep`: ended only if this server is alone *and* unproven for longer than the deadline. Losing
-  only the store, or only the other servers, ends nothing;
-* `stop`: ended if this server is unproven for longer than the deadline, whoever is heard.
+With the policy `stop`, an entry is killed once the deadline has passed, even if other servers are
+heard. With `keep`, it is killed only if this server has *also* heard no majority for that long. So
+losing only the store, or only the other servers, does not kill it.
 
-With self-fencing, everything is also ended if this server is unproven *and* unacknowledged by a
-majority for longer than the deadline. Not knowing who is heard does not delay that.
+With self-fencing, all entries are also killed if the deadline has passed *and* no majority has
+acknowledged this server for that long. This applies even while it is unknown which servers are
+heard.
 
-During a hold, `keep` waits until the hold ends. `stop` does not, nor does an entry that is
-exposed: other servers may take its group over while it runs here.
+During an `agent hold`, entries with `keep` are spared until the hold ends. Entries with `stop` are
+not spared. Neither are *exposed* entries, whose group other servers may take over while it runs
+here.
 """
 
 from dataclasses import dataclass, replace
@@ -21,14 +24,18 @@ MAX_HOLD_S = 4 * 3600.0
 
 
 class Policy(StrEnum):
-    """What happens to an entry of the kill list when the store is lost."""
+    """What the dead-man switch does with a kill list entry when the store is unreachable."""
 
     KEEP = "keep"
     STOP = "stop"
 
 
 class Scope(StrEnum):
-    """Which entries to kill now: none, those with policy `stop`, exposed ones too, or all."""
+    """Which entries of the kill list must be killed now.
+
+    The choices are: none, entries with the policy `stop`, also entries that other servers may take
+    over (exposed entries), or all.
+    """
 
     NOTHING = "nothing"
     STOP = "stop"
@@ -38,10 +45,11 @@ class Scope(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class DeadManState:
-    """The state between two steps.
+    """The state that the dead-man switch keeps between two evaluations.
 
-    `isolated_since` is since when less than a majority is heard, or None. `fired_at` is when it
-    last fired for the current reasons, and `fired` for what.
+    `isolated_since` is the time at which this server stopped hearing a majority, or None.
+    `fired_at` is when the switch last fired for the current reasons. `fired` says which entries it
+    killed then.
     """
 
     isolated_since: float | None = None
@@ -51,7 +59,7 @@ class DeadManState:
 
 @dataclass(frozen=True, slots=True)
 class Situation:
-    """Everything that the decision depends on. Times are CLOCK_MONOTONIC seconds.
+    """The inputs of the dead-man switch's decision. Times are CLOCK_MONOTONIC seconds.
 
     proven_at         when the newest successful renewal of the session was sent
     hears_majority    None if the daemon cannot tell, because it was paused itself
@@ -74,10 +82,11 @@ class Situation:
 
 
 def step(state: DeadManState, situation: Situation) -> tuple[DeadManState, Scope, bool]:
-    """Return the next state, which entries must not run, and whether to kill them now.
+    """Evaluate the dead-man switch once.
 
-    While the reasons last, this fires once a second, for entries that could not be ended or were
-    started since. While it is unknown who is heard, an isolation neither begins nor ends.
+    Return its next state, which entries of the kill list must not run, and whether to kill them
+    now. While the reasons last, the switch fires once a second, to catch entries that survived or
+    were started since. If it is unknown which peers are heard, the isolation state stays as it is.
     """
     if situation.hears_majority and state.isolated_since is not None:
         state = replace(state, isolated_since=None)

@@ -8,11 +8,12 @@ server:
 
     count (2 bytes) | count x ( length (2) | datagram )
 
-Datagrams are signed (see `packet`), so a torn or foreign slot yields nothing instead of something
-wrong. The mailbox holds two notes, which are JSON with a checksum. One is the server's own
-*promise*: how soon it ends when it cannot read its mailbox, or finds a pill there. The other is the
-*pill*, which names the boot that must end. Notes are not signed, because a writer to this disk can
-do worse anyway.
+Datagrams are signed (see `packet`), so a partly written or foreign slot is ignored.
+
+The mailbox holds two notes, which are JSON with a checksum. The server itself writes the *promise*:
+how soon it resets when it cannot read its mailbox, or finds a pill there. Another server writes the
+*pill*, which names the boot that must end. Notes are not signed, because anyone who can write to
+this disk can do worse damage anyway.
 """
 
 import hashlib
@@ -37,7 +38,7 @@ def header(cluster: str) -> bytes:
 
 
 def owner_of(block: bytes) -> str | None:
-    """Return the cluster that a first block belongs to, or None for any other block."""
+    """Return the cluster named in a heartbeat disk's header, or None if the block is no header."""
     if not block.startswith(_MAGIC):
         return None
     name, end, _ = block[len(_MAGIC) :].partition(b"\n")
@@ -63,7 +64,7 @@ def pack(datagrams: Sequence[bytes]) -> bytes:
 
 
 def unpack(slot: bytes) -> list[bytes]:
-    """Return the datagrams of a slot, or as many as a damaged one still yields."""
+    """Return the datagrams in a slot. If the slot is damaged, return those that are readable."""
     (count,) = _COUNT.unpack_from(slot)
     found, at = [], _COUNT.size
     for _ in range(count):
@@ -79,12 +80,12 @@ def unpack(slot: bytes) -> list[bytes]:
 
 
 def promise_offset(number: int) -> int:
-    """Return the offset at which a server writes its promise."""
+    """Return the disk offset at which a server records how soon it resets after a poison pill."""
     return _MAILBOX + (slot_offset(number) - BLOCK) // SLOT * 2 * BLOCK
 
 
 def pill_offset(number: int) -> int:
-    """Return the offset at which others write a pill for a server."""
+    """Return the disk offset at which other servers write a poison pill for server `number`."""
     return promise_offset(number) + BLOCK
 
 
@@ -98,7 +99,7 @@ def write_note(content: Mapping[str, Any]) -> bytes:
 
 
 def read_note(block: bytes) -> dict[str, Any] | None:
-    """Return the note in a block, or None if the block is empty, torn or foreign."""
+    """Decode a mailbox block. Return None if it is empty, partly written, or holds other data."""
     (length,) = _COUNT.unpack_from(block, _DIGEST)
     text = block[_DIGEST + _COUNT.size :][:length]
     if not length or hashlib.sha256(text).digest() != block[:_DIGEST]:

@@ -1,8 +1,8 @@
 """A heartbeat path over a shared disk: each server writes its own slot and reads the others.
 
 A disk may hang for minutes, but the heartbeat daemon's loop must not wait. So a separate thread
-reads and writes, and passes what it reads through a socket pair. A slot counts as heard when its
-bytes have changed, at the time *before* they were read.
+reads and writes, and passes what it reads through a socket pair. A heartbeat counts as received
+when the bytes of its slot have changed. Its arrival time is the time just *before* the read.
 """
 
 import contextlib
@@ -27,7 +27,7 @@ _ROUNDS = 3
 class DiskPath:
     """One heartbeat disk. `problem` says why it cannot be used now, or is "".
 
-    Only the thread uses the device, because even opening it may hang.
+    Only a background thread accesses the device, because even opening it may hang.
     """
 
     def __init__(self, name: str, settings: DiskSettings, cluster: str) -> None:
@@ -55,7 +55,7 @@ class DiskPath:
         return self._wake.fileno()
 
     def send(self, peer: str, datagram: bytes) -> None:
-        """Keep the newest heartbeat for each peer until the thread's next round."""
+        """Queue a heartbeat for the next disk write, replacing an older one for this peer."""
         self._outgoing[peer] = datagram
 
     def drain(self, now: float, realtime: float) -> Iterator[tuple[bytes, float]]:

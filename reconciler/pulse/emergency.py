@@ -1,6 +1,7 @@
 """Kills this server's workloads and removes their addresses, at once and without the agent.
 
-`process` calls this when the dead-man fires. The agent registers beforehand what there is to end.
+`process` calls this when the dead-man switch fires. The agent registers beforehand what must be
+killed or removed.
 
 Entries (JSON objects in the list of `register-kill`):
 
@@ -30,14 +31,14 @@ _ROUNDS = 20  # limit for processes that fork while they are being killed
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """The result for one entry. `error` is empty if it has surely ended, or did not exist."""
+    """The result of killing one kill list entry. `error` is empty if it is certainly gone."""
 
     entry: str
     error: str = ""
 
 
 def check_entry(entry: Mapping[str, Any]) -> None:
-    """Raise `ValueError` for an entry that could not be ended later."""
+    """Raise `ValueError` for a malformed kill list entry, which could not be killed later."""
     wanted: dict[str, tuple[tuple[str, type], ...]] = {
         "cgroup": (("path", str),),
         "pid": (("pid", int), ("start_time", int)),
@@ -63,7 +64,7 @@ def end_all(entries: Sequence[Mapping[str, Any]]) -> list[Outcome]:
 
 
 def is_over(entry: Mapping[str, Any]) -> bool:
-    """Return whether an entry has surely ended: no process is left, or the address is gone."""
+    """Return whether a kill list entry is certainly gone: it has no process or address left."""
     try:
         if entry["kind"] == "address":
             delete_address(entry["address"], entry["interface"])

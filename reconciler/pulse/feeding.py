@@ -1,7 +1,7 @@
 """Decides whether the watchdog may be fed, and when it may be armed or disarmed.
 
-The watchdog is the backstop for the kill list and for the poison-pill mailboxes. `process` calls
-this.
+The watchdog resets the server if killing the workloads fails, or if a poison pill requires it.
+`process` calls this module.
 """
 
 import math
@@ -20,7 +20,10 @@ Log = Callable[..., None]
 
 
 class Feeding:
-    """Connects the watchdog with the dead-man and the mailboxes. `process` sets `boot_id`."""
+    """Feeds the watchdog as long as the dead-man switch and the poison-pill mailboxes allow it.
+
+    The module `process` sets `boot_id`.
+    """
 
     def __init__(self, dead_man: DeadMan, watchdog: Watchdog, paths: Paths, log: Log) -> None:
         self._dead_man, self._watchdog, self._paths = dead_man, watchdog, paths
@@ -30,7 +33,7 @@ class Feeding:
     def feed(self, now: float) -> None:
         """Feed the watchdog if it may be fed.
 
-        Call this at each tick, after the dead-man has judged.
+        Call this at each tick, after the dead-man switch has been evaluated.
         """
         if self._nothing_is_left(now) and self._watchdog.is_held:
             self._watchdog.feed(now)
@@ -38,8 +41,8 @@ class Feeding:
     def _nothing_is_left(self, now: float) -> bool:
         """Return whether the watchdog may be fed.
 
-        This also passes the armed timeout to the mailboxes, and ends everything if one holds a
-        pill.
+        This also passes the watchdog's timeout to the poison-pill mailboxes. If a mailbox holds a
+        pill, it kills all workloads.
         """
         fed = self._dead_man.may_feed()
         boxes = dict(self._paths.mailboxes())
@@ -55,9 +58,9 @@ class Feeding:
         return fed
 
     def _promise(self, name: str, mailbox: Mailbox, seconds: int, now: float) -> None:
-        """Publish this watchdog timeout as a promise on the disk, once the disk has answered.
+        """Announce the watchdog timeout in a disk's poison-pill mailbox, once the disk answers.
 
-        The promise is saved first, because the next heartbeat daemon must know it.
+        The value is saved locally first, because a restarted heartbeat daemon must know it.
         """
         self._inherit(name, mailbox)
         wanted = max(mailbox.wanted_s, seconds)
@@ -69,11 +72,11 @@ class Feeding:
         mailbox.inherit(*self._dead_man.promises.get(name, (0, None)))
 
     def arm(self, message: dict[str, Any], descriptors: list[int], now: float) -> dict[str, Any]:
-        """Arm the watchdog for the agent, and return the answer.
+        """Arm the watchdog as the agent's message requests, and return the answer for the agent.
 
-        The agent repeats this request, so it must not feed a watchdog that is meant to reset the
-        machine. If the timeout could not be set for that reason, `settled` is False. Raises
-        `ValueError`, and whatever an incomplete message raises.
+        The agent repeats this request, so arming must not feed a watchdog that is being left to
+        expire. If that prevents setting the timeout, `settled` is False in the answer. Raises
+        `ValueError`; an incomplete message may raise other exceptions.
         """
         seconds, stall = float(message["timeout"]), float(message.get("stall", 0.0))
         self._refuse_unpromised(seconds, now)
@@ -88,10 +91,10 @@ class Feeding:
         return {"op": "watchdog-armed", "timeout": armed, "asked": seconds, "settled": settled}
 
     def _refuse_unpromised(self, timeout: float, now: float) -> None:
-        """Refuse a longer watchdog timeout until the mailbox on the disk records it.
+        """Raise `ValueError` if a poison-pill mailbox still records a shorter watchdog timeout.
 
-        The agent then asks again. Before the first timeout is set, the mailbox records none,
-        because the device may change the value. Raises `ValueError`.
+        The agent then repeats its request. A mailbox records no timeout until the watchdog is first
+        armed, because the device may adjust the requested value.
         """
         for name, mailbox in self._paths.mailboxes():
             self._inherit(name, mailbox)

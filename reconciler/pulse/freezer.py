@@ -17,17 +17,20 @@ _ROUNDS = 20  # limit for processes that fork while they are being stopped
 
 
 def freeze(entry: Mapping[str, Any]) -> str:
-    """Freeze an entry. Return the error, or "". Called repeatedly while it must stay frozen."""
+    """Freeze a kill list entry. Return an error message, or "" on success.
+
+    This is called repeatedly for as long as the entry must stay frozen.
+    """
     return _try(entry, frozen=True)
 
 
 def thaw(entry: Mapping[str, Any]) -> str:
-    """Thaw an entry. Return the error, or ""."""
+    """Thaw a kill list entry. Return an error message, or "" on success."""
     return _try(entry, frozen=False)
 
 
 def is_frozen(entry: Mapping[str, Any]) -> bool:
-    """Return whether an entry is a frozen cgroup. For other kinds this is unknown, so False."""
+    """Return whether a kill list entry is a frozen cgroup. Other kinds of entry yield False."""
     if entry["kind"] != "cgroup":
         return False
     folder = entry["path"].removesuffix("/cgroup.kill")
@@ -66,9 +69,9 @@ def _set_cgroup(folder: str, *, frozen: bool) -> None:
 
 
 def _signal_family(holder: int, *, frozen: bool) -> None:
-    """Freeze or thaw all descendants of a holder.
+    """Freeze or thaw all descendants of a process supervisor.
 
-    The holder itself runs on, because the agent sends it requests.
+    The supervisor itself keeps running, because the agent sends it requests.
     """
     for _ in range(_ROUNDS):
         if not _signal(list(descendants(holder)), frozen=frozen):
@@ -76,7 +79,7 @@ def _signal_family(holder: int, *, frozen: bool) -> None:
 
 
 def _signal(pids: list[int], *, frozen: bool) -> bool:
-    """Stop the running processes, or continue the stopped ones. Return whether there were any."""
+    """Suspend the processes if `frozen`, else resume them. Return whether any had to be changed."""
     wanted = [pid for pid in pids if (stat_fields(pid)[:1] == ["T"]) is not frozen]
     for pid in wanted:
         with suppress(ProcessLookupError):

@@ -1,11 +1,11 @@
 """Freezes this server's groups while it is isolated, and thaws them when that is safe.
 
-`contact` decides, and `freezer` acts. A file informs the next heartbeat daemon, so that it neither
-forgets a frozen group nor thaws it without a proof.
+The module `contact` decides when to freeze, and `freezer` does it. The frozen groups are saved in a
+file, so that a restarted heartbeat daemon neither forgets one nor thaws it unsafely.
 
-A group is frozen, thawed and ended as a whole: these are the entries of the kill list that name it
-and have `"freeze": true`, or all of them after a long pause of the machine. The agent learns of a
-freeze before it happens, and of a thaw after it is done, so that it takes neither for a fault.
+A group is frozen, thawed and killed as a whole. This affects its kill list entries that have
+`"freeze": true`, or all of its entries after a long pause of the machine. The agent is told before
+a freeze and after a thaw, so that it does not mistake either for a failure.
 """
 
 import json
@@ -50,8 +50,9 @@ class Situation:
     def can_judge(self) -> bool:
         """Whether groups may be frozen now.
 
-        A heartbeat daemon that was paused cannot tell whether it is alone. And only an agent can
-        thaw a frozen group.
+        They may not if the heartbeat daemon was paused, because it then cannot tell whether this
+        server is isolated. Freezing also requires an agent, because only an agent can get a group
+        thawed.
         """
         return self.linked is not None and self.confirm_within > 0 and self.expects_agent
 
@@ -80,7 +81,10 @@ class Hands:
 
 
 class Freezing:
-    """The frozen groups of this server. `state_path` is a file in /run, or None to keep nothing."""
+    """Freezes and thaws this server's groups, and tracks which are frozen.
+
+    `state_path` is the file in /run in which that is saved. With None, nothing is saved.
+    """
 
     def __init__(self, state_path: str | None, tell: Tell, hands: Hands | None = None) -> None:
         self._path, self._tell, self._hands = state_path, tell, hands or Hands()
@@ -108,10 +112,10 @@ class Freezing:
             self._over.discard(group)
 
     def summary(self) -> dict[str, Any]:
-        """Return the fields for the view.
+        """Return the state of the frozen groups, for the `view` message to the agent.
 
-        `asks` means that confirmations are needed. `thawed` says when each group was thawed, in
-        seconds.
+        `asks` means that the agent should get ownership confirmations from the store. `thawed` says
+        when each group was thawed, in seconds.
         """
         return {"asks": self.asks, "frozen": sorted(self._groups), "thawed": self._thawed}
 
@@ -124,7 +128,7 @@ class Freezing:
     def watch(self, situation: Situation, entries: Iterable[Entry]) -> None:
         """Freeze or thaw groups as needed.
 
-        `entries` is the kill list minus what the dead-man kills.
+        `entries` is the kill list without the entries that the dead-man switch is killing.
         """
         now = situation.now
         self._contact = follow(self._contact, now, situation.linked, situation.storeless)
@@ -150,7 +154,8 @@ class Freezing:
     def resume(self, entries: Iterable[Entry], now: float) -> None:
         """Freeze every group at once, because this machine was paused for longer than the deadline.
 
-        Any of them may have another owner, whoever is heard and whatever was confirmed before.
+        Another server may have taken over any of the groups, regardless of current heartbeats and
+        earlier confirmations from the store.
         """
         self._contact = replace(self._contact, since=None)
         self._confirmed.clear()
@@ -163,8 +168,8 @@ class Freezing:
     def end(self, groups: Iterable[str]) -> None:
         """Kill these groups while they are frozen, because they must never run again.
 
-        This is also needed after the dead-man has ended them: it does not know the addresses that
-        were removed before.
+        Call this even if the dead-man switch has already killed them, because that switch does not
+        know the addresses that the freeze removed.
         """
         known = sorted({group for group in groups if group in self._groups})
         if known:
@@ -184,9 +189,10 @@ class Freezing:
         return must_freeze(self._contact, situation.now, situation.confirm_within, confirmed_at)
 
     def _may_thaw(self, group: str, situation: Situation) -> bool:
-        """Return whether the group may go on.
+        """Return whether a frozen group may be thawed.
 
-        Right after a pause, earlier confirmations do not count.
+        Right after a pause of the machine, earlier ownership confirmations from the store are
+        ignored.
         """
         if situation.linked is None:
             return False
@@ -195,7 +201,7 @@ class Freezing:
         return may_thaw(self._contact, now, within, frozen_at, confirmed_at)
 
     def _freeze(self, new: Sequence[str], here: Mapping[str, list[Entry]], now: float) -> None:
-        """Freeze new groups and new entries, and from time to time all entries again."""
+        """Freeze the new groups and kill list entries. Periodically, freeze all entries again."""
         for group in new:
             self._groups[group] = Frozen(now)
             self._thawed.pop(group, None)
@@ -213,7 +219,7 @@ class Freezing:
         self._act(self._hands.freeze, sorted(due, key=lambda entry: entry["kind"] == "address"))
 
     def _thaw(self, groups: Sequence[str], now: float) -> None:
-        """Thaw these groups. Addresses come first, because a program may need its own at once."""
+        """Thaw these groups. Restore addresses first, since a program may need them at once."""
         if not groups:
             return
         due = [entry for group in groups for entry in self._groups[group].entries]
@@ -250,7 +256,7 @@ class Freezing:
         self._save()
 
     def _save(self) -> None:
-        """Save the frozen groups. If /run is full, they must be frozen all the same."""
+        """Save the list of frozen groups. A full /run does not prevent the freeze."""
         if self._path is None:
             return
         groups = {g: {"since": f.since, "entries": f.entries} for g, f in self._groups.items()}
@@ -262,9 +268,9 @@ class Freezing:
             replace_file(self._path, json.dumps(content))
 
     def _load(self) -> None:
-        """Read the frozen groups.
+        """Load the list of frozen groups from the state file.
 
-        Without a readable file, they are found by their frozen cgroups.
+        If the file is unreadable, the groups are found by their frozen cgroups instead.
         """
         if self._path is None:
             return
@@ -286,7 +292,7 @@ class Freezing:
 def _by_group(
     entries: Iterable[Entry], is_wanted: Callable[[Entry], object]
 ) -> dict[str, list[Entry]]:
-    """Return the entries that are wanted, by group."""
+    """Return the kill list entries for which `is_wanted` is true, by group."""
     found: dict[str, list[Entry]] = {}
     for entry in entries:
         if entry.get("group") and is_wanted(entry):

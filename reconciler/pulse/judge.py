@@ -1,6 +1,6 @@
 """Decides which servers are heard, suspect or silent.
 
-Pure: no clock, no socket; `process` feeds it.
+This module uses no clock and no socket; `process` passes it times and heartbeats.
 
 Times are CLOCK_MONOTONIC seconds. Three rules keep it from blaming the wrong server:
 
@@ -49,9 +49,9 @@ class Settings:
         return self.intervals.get(path, self.interval)
 
     def slower(self, other: "Settings") -> "Settings":
-        """Return settings with the slower timing of the two.
+        """Return settings with the slower timing of these settings and `other`.
 
-        That way no peer is declared silent too early.
+        The slower timing ensures that no peer is declared silent too early.
         """
         slow = {
             path: max(every, other.intervals.get(path, every))
@@ -90,7 +90,7 @@ class Peer:
 
     @property
     def is_known(self) -> bool:
-        """Whether the peer's start id is verified, and no heartbeat is awaited or missed."""
+        """Whether the peer's start id is verified, and none of its heartbeats is outstanding."""
         is_proven = self.start is not None and self.start == self.claimed_start
         return is_proven and not self.suspect and self.answer_due is None
 
@@ -103,8 +103,9 @@ class Peer:
 class Heard:
     """The result of processing one heartbeat.
 
-    `refused` is the reason why it does not count, or None. With `answer` the sender should get a
-    heartbeat at once: it needs our echo to prove its new start.
+    `refused` is the reason why the heartbeat was ignored, or None. `answer` means that the sender
+    should get a heartbeat at once. It has restarted, and needs our reply to prove that its
+    heartbeats are not replayed.
     """
 
     refused: str | None
@@ -115,7 +116,10 @@ _COUNTED = Heard(None)
 
 
 class Judge:
-    """Keeps the state of all peers. `own_start` is this heartbeat daemon's random start id."""
+    """Tracks the heartbeats of all peers, and decides which peers are suspect or silent.
+
+    `own_start` is the random id that this heartbeat daemon chose when it started.
+    """
 
     def __init__(self, settings: Settings, own_start: str, now: float) -> None:
         self.settings = settings
@@ -136,7 +140,7 @@ class Judge:
         self.configure(settings, now)
 
     def configure(self, settings: Settings, now: float) -> None:
-        """Expect these peers from now on. The state of peers and paths that stay is kept."""
+        """Apply new heartbeat settings, keeping the state of the peers and paths that remain."""
         kept = self.peers
         self.peers = {}
         for name, paths in settings.peers.items():
@@ -149,11 +153,12 @@ class Judge:
         self._dirty = True
 
     def watch(self, names: Container[str], now: float) -> None:
-        """Expect heartbeats from these peers only.
+        """Expect heartbeats only from the peers in `names`.
 
-        One that is watched again is blamed an interval later, since it must first read that we
-        expect it. For our own majority it counts only as long as if it had been lost together with
-        a neighbour that is suspected now.
+        A peer that is added again gets one extra interval before it is suspected, because it must
+        first learn that we expect its heartbeats. It gets no extra time when this server counts its
+        own majority. There it is treated as if it had been lost together with a neighbour that is
+        suspected now.
         """
         interval, misses = self.settings.interval, self.settings.misses
         for name, peer in self.peers.items():
@@ -184,7 +189,7 @@ class Judge:
         return heard
 
     def hear(self, beat: Heartbeat, path: str, at: float) -> Heard:
-        """Process one authentic heartbeat that arrived on `path` at `at`."""
+        """Process one authenticated heartbeat that arrived on `path` at the time `at`."""
         refused = self._addressed_wrongly(beat, path)
         if refused is not None:
             return self._refuse(refused)
@@ -264,7 +269,7 @@ class Judge:
             self._dirty = True
 
     def late(self, now: float) -> float:
-        """Return the worst lateness of our ticks within the last detection time, in seconds."""
+        """Return this daemon's longest tick delay in the last detection period, in seconds."""
         while self._late and self._late[0][0] < now - self.settings.detection:
             self._late.popleft()
         return max((late for _, late in self._late), default=0.0)
@@ -274,15 +279,16 @@ class Judge:
         return now + _ROUNDING < self._resumed_at + self.settings.detection
 
     def paused(self, now: float) -> bool:
-        """Return whether we were paused and may not judge again yet."""
+        """Return whether this daemon was paused too recently to suspect any peer yet."""
         return self.pauses > 0 and self.in_grace(now)
 
     # -- judgement ------------------------------------------------------------------------------
 
     def judge(self, now: float) -> bool:
-        """Judge all peers at `now`. Every heartbeat received before `now` must have been processed.
+        """Decide for each peer whether it is heard, suspect or silent at the time `now`.
 
-        Return True if something has changed that others should know.
+        Every heartbeat received before `now` must have been processed. Return True if something has
+        changed that must be reported.
         """
         if not self._dirty and now + _ROUNDING < self._due:
             return False
@@ -314,9 +320,10 @@ class Judge:
         return found
 
     def postpone(self) -> None:
-        """Postpone the next evaluation until a path can be late, if each was on time or silent.
+        """Postpone the next evaluation of the peers until a heartbeat can be late.
 
-        Until then it would find the same, and the process need not wake up for it.
+        This applies only if every path was either on time or silent. An earlier evaluation would
+        give the same result, so the process need not wake up for it.
         """
         if self._in_time and not self._dirty:
             self._due = min([(heard[path] or 0.0) + late for heard, path, late in self._in_time])
@@ -327,7 +334,7 @@ class Judge:
 
     @property
     def is_calm(self) -> bool:
-        """Whether every peer is known and heard, and none suspects another."""
+        """Whether every peer is verified and sends heartbeats, and no peer suspects another."""
         return all(
             peer.is_known and not peer.suspect_there and not peer.silent_there
             for peer in self.peers.values()
@@ -368,8 +375,8 @@ class Judge:
     def despite_pauses(self, now: float) -> tuple[bool | None, bool | None]:
         """Return `hears_majority` and `is_linked`, even while this process stalls repeatedly.
 
-        It then suspects no peer, but must still detect that it is isolated. It uses the kernel's
-        arrival times for that, and never counts as linked.
+        A stalling process suspects no peer, but must still detect that it is isolated. It uses the
+        kernel's arrival times for that. The second value is never True during such stalls.
         """
         within, me = self.settings.detection, self.settings.server
         if not self.in_grace(now) or now - self._grace_since < within:
@@ -380,7 +387,7 @@ class Judge:
         return len(heard) >= needed, None if both >= needed else False
 
     def is_storeless(self, own_store: str) -> bool:
-        """Return whether this server and all that are heard report a store without quorum."""
+        """Return whether this server and all peers that it hears report that etcd has no quorum."""
         heard = [peer.store for peer in self.peers.values() if not peer.silent]
         return {own_store, *heard} == {"no-quorum"}
 

@@ -5,8 +5,8 @@ The agent sends `configure`, `report`, `register-kill`, `watchdog` (with the dev
 `hello` on connect, a `view` at each transition and at least every 200 ms, and an answer to each
 message, such as `configured` or `refused`.
 
-Each view is complete. So if an agent is too slow to take one, it is dropped, and the next one
-repeats everything. Nothing here ever waits for an agent.
+Each `view` message contains the complete state. So it can be dropped if the agent is too slow to
+read it. This module never waits for an agent.
 """
 
 import fcntl
@@ -25,7 +25,7 @@ _encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
 
 class AlreadyRunning(Exception):
-    """Another heartbeat daemon holds this socket."""
+    """Raised when another heartbeat daemon already uses this socket."""
 
 
 class Connection:
@@ -39,9 +39,10 @@ class Connection:
         return self.sock.fileno()
 
     def receive(self) -> list[dict[str, Any]]:
-        """Return all waiting messages. At the end of the stream, mark the connection as closed.
+        """Return all received messages. If the agent has disconnected, mark this as closed.
 
-        Descriptors that came with a message are in its `_descriptors`. The caller must close them.
+        File descriptors that came with a message are under its key `_descriptors`. The caller must
+        close them.
         """
         messages: list[dict[str, Any]] = []
         while not self.closed:
@@ -79,7 +80,7 @@ class Connection:
 
 
 class LinkServer:
-    """Listens on `path` (mode 0600).
+    """Listens for agents on the Unix socket `path`, which has mode 0600.
 
     A lock file beside it keeps a second heartbeat daemon from starting.
     """
@@ -143,7 +144,8 @@ class LinkServer:
 def receive_message(sock: socket.socket, most_descriptors: int) -> tuple[bytes, list[int]]:
     """Return the next message and its descriptors. Raises `OSError`.
 
-    This asks for the size first: a buffer for the largest message costs more than all the rest.
+    This asks for the message's size first, because allocating a buffer for the largest possible
+    message would cost more than receiving it.
     """
     size = sock.recv_into(bytearray(1), 1, _ASK_SIZE)
     raw, descriptors, _, _ = socket.recv_fds(sock, max(size, 1), most_descriptors)

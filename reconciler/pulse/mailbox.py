@@ -1,9 +1,11 @@
 """The poison-pill mailbox of one server on a heartbeat disk. `disk_path` serves it in its thread.
 
-A pill is a proof because of a promise that this server writes for its boot. Its watchdog is armed
-with at most W, and is fed only if the mailbox was read, and was empty, within the last `patience`
-seconds. So whoever writes a pill and waits longer than patience + W knows that this boot is over,
-even if the server could not read the pill.
+Fencing by poison pill relies on a *promise* that this server writes to the disk for its current
+boot. The server promises that its watchdog has a timeout of at most W. It also promises to feed the
+watchdog only if it has read the mailbox within the last `patience` seconds and found it empty.
+
+So a server that writes a pill and waits longer than patience + W knows that this boot has ended,
+even if this server could not read the pill.
 """
 
 import mmap
@@ -20,10 +22,11 @@ from reconciler.pulse.disk_layout import (
 
 
 class Mailbox:
-    """The mailbox of this server.
+    """This server's poison-pill mailbox on a shared disk.
 
-    The loop sets `boot_id` and `wanted_s`, the watchdog's timeout (0: none is armed). The thread
-    sets `promised_s`, `read_at` and `pill` after the disk has answered.
+    The daemon's main loop sets `boot_id` and `wanted_s`. The latter is the watchdog's timeout, or 0
+    if no watchdog is armed. The disk thread sets `promised_s`, `read_at` and `pill` after the disk
+    has answered.
     """
 
     def __init__(self, server: str, slot: int, patience: float) -> None:
@@ -38,15 +41,16 @@ class Mailbox:
         self.retracting = False  # the watchdog will be disarmed gracefully
 
     def inherit(self, promised_s: int, read_at: float | None) -> None:
-        """Keep the promise of an earlier daemon of this boot until the disk has answered.
+        """Honour the watchdog timeout that the previous heartbeat daemon recorded on the disk.
 
-        A disk that is dead for this server may still show the promise to others.
+        This applies until the disk has answered. Other servers may still read that timeout from a
+        disk that this server cannot access.
         """
         if self.read_at is None and not self.promised_s:
             self.promised_s, self.read_at = promised_s, read_at
 
     def visit(self, descriptor: int) -> None:
-        """Renew the promise on the disk, and check for a poison pill. Raises `OSError`."""
+        """Write the watchdog timeout to the mailbox and look for a pill. Raises `OSError`."""
         boot_id, wanted = self.boot_id, 0 if self.retracting else self.wanted_s
         if not boot_id:
             return
@@ -76,7 +80,10 @@ class Mailbox:
         self.read_at = at
 
     def may_feed(self, now: float) -> bool:
-        """Return False if this boot must end: a pill was found, or the mailbox cannot be read."""
+        """Return whether the watchdog may be fed.
+
+        It may not if a poison pill was found, or if the mailbox cannot be read.
+        """
         if self.pill:
             return False
         if not self.promised_s:

@@ -1,8 +1,8 @@
 """Chooses with whom to exchange heartbeats in a cluster with `heartbeatNeighbours`.
 
-Pure; `process` calls `follow` after each judgement. The servers form a ring. While nothing changes,
-each watches its nearest heard servers on both sides, and presumes the others to be as last heard.
-Nothing is ever concluded from that presumption, because:
+This module does no I/O. `process` calls `Neighbours.follow` after each evaluation of the peers. The
+servers form a ring. While nothing changes, each server watches its nearest live servers on both
+sides, and presumes that the others are unchanged. No decision relies on that presumption, because:
 
 * whatever dies or is cut off, each remaining part of the ring has a server that misses a neighbour.
   It raises the alarm number. Whoever hears a higher number passes it on, and for a while all watch
@@ -23,8 +23,9 @@ _NEVER = float("-inf")
 class Neighbours:
     """The peers with which this server exchanges heartbeats.
 
-    `expected` are the peers that it asks for heartbeats, and `near` those of them that it always
-    asks. `recipients` get its heartbeats, which carry `alarm`.
+    `expected` are the peers that this server currently asks for heartbeats. `near` are those that
+    it always asks. `recipients` are the peers to which it sends heartbeats. `alarm` is the alarm
+    number that these heartbeats carry.
     """
 
     def __init__(self) -> None:
@@ -39,13 +40,17 @@ class Neighbours:
         self._leaving: dict[str, float] = {}
 
     def greet(self) -> None:
-        """Watch all peers for a while from the next `follow` on, so that they learn of new keys."""
+        """Exchange heartbeats with all peers for a while, so that they learn of new cluster keys.
+
+        This takes effect at the next call of the method `follow`.
+        """
         self._own, self.due = None, _NEVER
 
     def follow(self, judge: Judge, count: int, now: float, *, is_proven: bool) -> None:
-        """Select the peers to watch, and tell the judge. With a `count` of 0, select all.
+        """Select the peers from which to expect heartbeats, and pass them to `judge`.
 
-        `is_proven` means that the agent lives, and the store has lately confirmed its session.
+        `count` is the number of neighbours to select; 0 selects all peers. `is_proven` means that
+        the agent is running and that the store has recently confirmed its session.
         """
         everybody, before = frozenset(judge.peers), self.expected
         self.near = self.expected = everybody
@@ -78,7 +83,8 @@ class Neighbours:
 def _doubtful(judge: Judge) -> set[str]:
     """Return the peers from which we or other servers are missing heartbeats.
 
-    An older heartbeat daemon raises no alarm, and we may have been paused during one.
+    The alarm number alone would not reveal all of them. An older heartbeat daemon raises no alarm,
+    and this daemon may have been paused during an alarm.
     """
     reports = {peer.suspect_there for peer in judge.peers.values() if not peer.suspect}
     missed = frozenset[str]().union(*reports)
@@ -86,7 +92,7 @@ def _doubtful(judge: Judge) -> set[str]:
 
 
 def _nearest(judge: Judge, count: int) -> frozenset[str]:
-    """Return the nearest heard peers in the ring, and those that share a disk or a line with us."""
+    """Return the nearest live peers in the ring, and peers that share a disk or serial line."""
     settings = judge.settings
     heard = [name for name, peer in judge.peers.items() if not peer.silent]
     wired = [name for name, paths in settings.peers.items() if settings.intervals.keys() & paths]

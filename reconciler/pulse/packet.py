@@ -1,4 +1,4 @@
-"""The heartbeat on the wire: layout, authentication, schema number. `process` uses it.
+"""Encodes, signs and verifies heartbeat datagrams. `process` uses this module.
 
 One datagram is `header | JSON body | tag`:
 
@@ -43,12 +43,13 @@ class Refused(Exception):
 
 @dataclass(slots=True)  # not frozen, which makes each one several times as costly
 class Heartbeat:
-    """One heartbeat.
+    """The content of one heartbeat.
 
-    `start` is a random id of the sending heartbeat daemon process, `echo` the recipient's `start`
-    as the sender last heard it. `silent` and `suspect` are the sender's view of others, `keys` the
-    ids of the keys that it accepts. For `expects` and `alarm` see `neighbours`. `generation` is
-    that of the store which the sender has accepted.
+    `start` is a random id of the sending heartbeat daemon process. `echo` is the recipient's
+    `start` as the sender last received it. `silent` and `suspect` list the servers that the sender
+    considers silent or suspect. `keys` are the ids of the keys that the sender accepts.
+    `generation` is the generation of the store that the sender has accepted. For `expects` and
+    `alarm` see `neighbours`.
     """
 
     cluster: str
@@ -86,7 +87,7 @@ class KeyRing:
     def seal(self, beat: Heartbeat, theirs: Sequence[str] = ()) -> bytes:
         """Sign and encode one heartbeat for a peer that holds the keys with the ids `theirs`.
 
-        While that is unknown, or if none of them is ours, our keys take turns.
+        If the peer's keys are unknown, or if it has none of ours, our keys are used alternately.
         """
         return self.sealer(beat, theirs)(beat.sequence)
 
@@ -114,7 +115,8 @@ class KeyRing:
     def read(self, datagram: bytes) -> tuple[Heartbeat, int]:
         """Return the content of an authentic datagram, and its sequence number. Raises `Refused`.
 
-        While a sender repeats itself, the content is the same object, with an earlier number.
+        If a sender's heartbeats differ only in their sequence number, the same cached `Heartbeat`
+        is returned. That object keeps an earlier sequence number.
         """
         signed = datagram[:-_TAG]
         before, _, rest = signed.partition(_SEQUENCE)
@@ -215,7 +217,7 @@ def _sorted(names: frozenset[str]) -> list[str]:
 
 @lru_cache(maxsize=64)
 def _names(listed: tuple[Any, ...]) -> frozenset[str]:
-    """Return the names as a set, which all peers that report the same servers share."""
+    """Return server names as a set. Equal lists share one cached set."""
     return frozenset(map(_text, listed))
 
 

@@ -1,4 +1,4 @@
-"""A heartbeat path over a network: one UDP socket, with the kernel's times of arrival."""
+"""Sends and receives heartbeats on one network, using UDP with kernel receive timestamps."""
 
 import errno
 import ipaddress
@@ -24,7 +24,10 @@ _ANCILLARY = socket.CMSG_SPACE(16)
 
 
 class HeartbeatPath:
-    """A socket bound to our own address in one network, even before that address exists."""
+    """A UDP socket for heartbeats, bound to this server's address in one network.
+
+    It can be bound even before that address is configured.
+    """
 
     def __init__(self, name: str, settings: PathSettings) -> None:
         """Open the socket. Raises `OSError` if the port is taken."""
@@ -67,7 +70,7 @@ class HeartbeatPath:
         return self._socket.fileno()
 
     def send(self, peer: str, datagram: bytes) -> None:
-        """Send to one peer. If the network is down, this is counted, never raised."""
+        """Send a datagram to one peer. Network errors are counted instead of being raised."""
         try:
             self._socket.sendto(datagram, self.settings.peers[peer])
         except OSError as error:
@@ -76,8 +79,8 @@ class HeartbeatPath:
     def drain(self, now: float, realtime: float) -> Iterator[tuple[bytes, float]]:
         """Yield everything that arrived before `now`, each with its arrival on CLOCK_MONOTONIC.
 
-        `realtime` is CLOCK_REALTIME at `now`. This ends at the first datagram that arrived later,
-        so a flood cannot keep it busy.
+        `realtime` is CLOCK_REALTIME at `now`. The iteration stops at the first datagram that
+        arrived later, so a flood of datagrams cannot keep it running.
         """
         since, self._drained_at = self._drained_at, now
         while True:
@@ -98,10 +101,11 @@ class HeartbeatPath:
 
 
 def arrival(stamp: float | None, now: float, realtime: float, since: float) -> float:
-    """Return the kernel's time of arrival `stamp` (CLOCK_REALTIME) on CLOCK_MONOTONIC.
+    """Convert the kernel's arrival time `stamp` from CLOCK_REALTIME to CLOCK_MONOTONIC.
 
-    It is limited to [previous drain, now]. If the wall clock was set in between, a dead peer must
-    not look alive, and an old heartbeat must not look new.
+    The result is limited to the range from `since`, the time of the previous read, to `now`.
+    Otherwise a change of the wall clock could make a dead peer look alive, or an old heartbeat look
+    new.
     """
     if stamp is None:
         return now

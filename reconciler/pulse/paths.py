@@ -18,7 +18,7 @@ _SLACK_S = 0.002  # a tick that comes a little early still counts
 
 
 class Paths:
-    """The open paths, which it iterates over. Each is registered with `selector`."""
+    """An iterable of the open heartbeat paths. Each path is registered with `selector`."""
 
     def __init__(self, selector: selectors.BaseSelector) -> None:
         self._selector = selector
@@ -68,9 +68,10 @@ class Paths:
         return problems
 
     def _leave(self, name: str, path: AnyHeartbeatPath) -> None:
-        """Close a path.
+        """Close a heartbeat path.
 
-        One with a mailbox is kept until its promise is withdrawn: others may rely on it.
+        A disk with a poison-pill mailbox stays open until this server's watchdog timeout is
+        withdrawn from it, because other servers may rely on that timeout.
         """
         mailbox = path.mailbox if isinstance(path, DiskPath) else None
         if isinstance(path, DiskPath) and mailbox and (mailbox.wanted_s or mailbox.promised_s):
@@ -80,9 +81,10 @@ class Paths:
         path.close()
 
     def listen(self, *, wanted: bool) -> None:
-        """Choose whether datagrams wake the process, which is needless while no peer is suspected.
+        """Choose whether network datagrams wake this process.
 
-        A serial line always does, because the kernel buffers little of its data.
+        That is unnecessary while no peer is suspected. A serial line always wakes the process,
+        because the kernel buffers little of its data.
         """
         if wanted is self._listening:
             return
@@ -100,8 +102,8 @@ class Paths:
     def due(self, now: float) -> Iterator[AnyHeartbeatPath]:
         """Yield the paths on which a heartbeat is due now.
 
-        A serial line is slow, and takes one in each of its own intervals. A disk takes the newest
-        heartbeat in each round of its thread.
+        A serial line is slow, so it is due only once in each of its own, longer intervals. On a
+        disk, the disk thread writes only the newest heartbeat in each of its rounds.
         """
         for name, path in self._open.items():
             if isinstance(path, SerialPath):
@@ -117,14 +119,15 @@ class Paths:
                 yield name, path.mailbox
 
     def taken_back(self) -> list[str]:
-        """Return the paths whose mailboxes have withdrawn their promises since the last call."""
+        """Return the disks from which the watchdog timeout was withdrawn since the last call."""
         names, self._taken_back = self._taken_back, []
         return names
 
     def retract(self, timeout_s: float) -> bool:
-        """Withdraw the promises of all mailboxes. Return False if a disk did not answer in time.
+        """Withdraw this server's watchdog timeout from all poison-pill mailboxes.
 
-        This blocks, so it is only for a graceful end.
+        Return False if a disk did not answer in time. This blocks, so use it only during a graceful
+        exit.
         """
         boxes = tuple(box for _, box in self.mailboxes())
         for mailbox in boxes:

@@ -1,4 +1,4 @@
-"""The peers in a `view` message. `adapters.peers.view` reads them."""
+"""Encodes the state of the peers for the `view` message, which `adapters.peers.view` parses."""
 
 import json
 from functools import lru_cache
@@ -35,10 +35,11 @@ def _without_reports(judge: Judge, name: str, now: float) -> dict[str, Any]:
 
 
 class ManyPeers:
-    """Encodes the peers of a cluster with `heartbeatNeighbours`, in linear size.
+    """Encodes the peers' states compactly, for a cluster with `heartbeatNeighbours`.
 
-    Whom a peer calls silent is a bit mask over `servers`. The peers that are not watched are one
-    JSON text, `unwatched`, which is neither written nor read again until it changes.
+    The size grows linearly with the number of servers. The servers that a peer reports as silent
+    are a bit mask over `servers`. All unwatched peers are encoded in one JSON text, `unwatched`,
+    which is encoded and parsed again only when it changes.
     """
 
     def __init__(self) -> None:
@@ -46,7 +47,7 @@ class ManyPeers:
         self._unwatched = ""
 
     def view(self, judge: Judge, near: frozenset[str], now: float) -> dict[str, Any]:
-        """Return the fields for the view."""
+        """Return the fields that describe all peers in the `view` message to the agent."""
         servers = (judge.settings.server, *judge.peers)
 
         def one(name: str) -> dict[str, Any]:

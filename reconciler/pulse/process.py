@@ -1,8 +1,8 @@
 """The heartbeat daemon's main loop over sockets and timers.
 
-`__main__` runs it, and `adapters.peers` talks to it over `link`. Each pass reads the clock *before*
-it drains the sockets, and judges at that instant. So everything that had arrived by then is known.
-Nothing in the loop waits for an agent, a disk or a network.
+`__main__` runs the loop, and `adapters.peers` talks to it over `link`. Each pass reads the clock
+*before* it reads the sockets, and evaluates the peers as of that time. So every heartbeat that had
+arrived by then is taken into account. Nothing in the loop waits for an agent, a disk or a network.
 """
 
 import gc
@@ -61,7 +61,7 @@ class _Summary:
 
 
 class Pulse:
-    """The heartbeats, the dead-man and the watchdog of one server.
+    """The heartbeat daemon: exchanges heartbeats, runs the dead-man switch, feeds the watchdog.
 
     Agents connect to `socket_path`. For `state_path` see `watch.DeadMan`.
     """
@@ -112,9 +112,9 @@ class Pulse:
         self._stopping = True
 
     def run(self) -> None:
-        """Work until `stop`, until an agent requests the end, or until the socket file is gone.
+        """Run until `stop` is called, an agent sends a stop request, or the socket is gone.
 
-        This makes the whole process run in real time. Creating a `Pulse` does not.
+        This gives the whole process real-time priority. Creating a `Pulse` object does not.
         """
         self._realtime, self._locked, self._warnings = harden()
         _log("pulse_started", pid=os.getpid(), realtime=self._realtime, locked=self._locked)
@@ -142,11 +142,12 @@ class Pulse:
             self._work(now, ready)
 
     def _slow_down(self, began: float, used_s: float, *, is_tick: bool) -> None:
-        """Delay the next tick after a pass that took most of an interval, as during an alarm.
+        """Delay the next tick if a pass of the main loop took most of a heartbeat interval.
 
-        Our own work does not count as a pause, because the kernel kept receiving. A slow server
-        that treated it as one would never declare any peer silent, and so prevent every failover.
-        Only a tick is followed by a delay, so that other passes cannot postpone the next one.
+        The daemon's own work must not count as a pause, because the kernel kept receiving
+        heartbeats. Otherwise a slow server would never declare a peer silent, and would prevent
+        every failover. Only passes that handle a tick cause a delay, so that other passes cannot
+        postpone the next tick.
         """
         if self._judge is not None:
             longest = self._judge.settings.interval * self._judge.settings.misses
@@ -275,7 +276,7 @@ class Pulse:
                     path.send(name, seal(self._sequence))
 
     def _prepare(self, path: AnyHeartbeatPath) -> list[tuple[str, Seal]]:
-        """Return the recipients on a path, each with the function that seals its heartbeat."""
+        """Return the recipients on a path, each with a function that signs its heartbeats."""
         configuration, keys, judge = self._configuration, self._keys, self._judge
         if configuration is None or keys is None or judge is None:
             return []
@@ -346,7 +347,10 @@ class Pulse:
         self._watch_contact(now)
 
     def _watch_pause(self, now: float) -> None:
-        """Freeze everything after a pause that outlasted the deadline, by our clock or a peer's."""
+        """Freeze all groups if this machine was paused for longer than the dead-man timeout.
+
+        The pause is detected by the local clock or from a peer's heartbeats.
+        """
         was_paused, self._was_paused = self._was_paused, False
         wanted = self._configuration
         if wanted is None or wanted.confirm_within <= 0:
@@ -465,7 +469,8 @@ class Pulse:
     def _configure(self, wanted: settings.Configuration, now: float) -> bool:
         """Apply a configuration.
 
-        Return True if it changes anything; an equal one disturbs nothing.
+        Return True if it differs from the current configuration. Applying an equal configuration
+        has no effect.
         """
         before = self._configuration
         if wanted == before:
@@ -495,10 +500,10 @@ class Pulse:
         return True
 
     def _expected(self, wanted: settings.Configuration) -> Settings:
-        """Return the settings by which the other servers are judged.
+        """Return the timing by which the other servers' heartbeats are evaluated.
 
-        They do not all change their pace at the same moment. So for a while they are judged by the
-        slower pace, and get heartbeats at the faster one.
+        The servers do not all apply a new heartbeat interval at the same moment. So for a while
+        this server expects heartbeats at the slower rate, and sends its own at the faster rate.
         """
         new = wanted.judge_settings()
         return new if self._pace is None else new.slower(self._pace.judge_settings())

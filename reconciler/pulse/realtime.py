@@ -15,9 +15,10 @@ _MCL_CURRENT_FUTURE = 3
 
 
 def harden() -> tuple[bool, bool, list[str]]:
-    """Return whether real-time policy and locked memory are in force, and warnings.
+    """Request real-time scheduling and locked memory for this process.
 
-    A step that is not permitted becomes a warning, not an error.
+    Return whether each of the two is in effect, and a list of warnings. A step that is not
+    permitted causes a warning, not an error.
     """
     warnings: list[str] = []
     realtime = locked = False
@@ -41,9 +42,10 @@ def _schedule(policy: int, priority: int) -> None:
 
 
 class Share:
-    """Limits the daemon's CPU use during a flood, so that the agent and etcd are not starved.
+    """Limits the daemon's CPU use during a flood of datagrams, to protect the agent and etcd.
 
-    It then does all its work as before, at the highest ordinary priority.
+    During the flood the daemon does all its usual work, but at the highest priority that is not
+    real-time.
     """
 
     def __init__(self, now: float, used_s: float) -> None:

@@ -1,4 +1,4 @@
-"""The ring in which servers are neighbours. Pure; decisions use it, too."""
+"""Arranges the servers in a ring that defines their heartbeat neighbours. Does no I/O."""
 
 import hashlib
 from collections.abc import Iterable
@@ -6,7 +6,7 @@ from functools import lru_cache
 
 
 def nearest(server: str, others: Iterable[str], count: int) -> frozenset[str]:
-    """Return the `count` nearest of the others, half of them on each side of the server."""
+    """Return the `count` servers of `others` nearest to `server` in the ring, half on each side."""
     ring, each_side = in_order({server, *others}), (count + 1) // 2
     here = ring.index(server)
     around = ring[here + 1 :] + ring[:here]
@@ -16,7 +16,8 @@ def nearest(server: str, others: Iterable[str], count: int) -> frozenset[str]:
 def in_order(servers: Iterable[str]) -> list[str]:
     """Return the servers in ring order.
 
-    It is not name order, as similar names often share a rack.
+    This deliberately differs from name order, because servers with similar names often share a
+    rack.
     """
     return sorted(servers, key=_position)
 

@@ -1,8 +1,8 @@
 """Removes and restores an interface's address with raw rtnetlink.
 
-The dead-man uses it. It must work when nothing else on this server does, so it needs only the
-kernel. The agent (`adapters.linux.netlink`) encodes its address requests here too, so a restored
-address equals the original.
+The dead-man switch uses this module. It depends only on the kernel, because it must work when
+nothing else on this server does. The agent (`adapters.linux.netlink`) encodes its address requests
+here too, so a restored address equals the original.
 """
 
 import errno
@@ -32,8 +32,8 @@ ALREADY_GONE = (errno.EADDRNOTAVAIL, errno.ENODEV)
 def add_request(address: str, prefix: int, index: int) -> tuple[int, int, bytes]:
     """Return the type, flags and body of a request that adds or refreshes an address with `MARK`.
 
-    An IPv6 address is usable at once (no DAD by the kernel), and deprecated, so that this server
-    never uses it for its own connections.
+    An IPv6 address skips the kernel's duplicate address detection, so it is usable at once. It is
+    also marked as deprecated, so that this server never uses it for outgoing connections.
     """
     body = _body(address, prefix, index, _NO_DAD) + _attribute(IFA_PROTO, bytes([MARK]))
     if ipaddress.ip_address(address).version == 6:
@@ -50,7 +50,7 @@ def remove_request(address: str, prefix: int, index: int) -> tuple[int, int, byt
 def keep_secondaries(interface: str) -> None:
     """Let the kernel keep the other IPv4 addresses of a subnet when its first one is removed.
 
-    By default it removes them all, whoever they belong to.
+    By default the kernel removes them all, even if other programs added them.
 
     Call this both before adding and before removing an address, because another program, or an
     agent of an older version, may have added it. If /proc/sys is read-only, this does nothing.

@@ -59,7 +59,7 @@ class SerialPath:
             self.errors[errno.errorcode.get(error.errno or 0, "other")] += 1
 
     def drain(self, now: float, realtime: float) -> Iterator[tuple[bytes, float]]:
-        """Yield all complete frames with `now`, since a serial line has no times of arrival."""
+        """Yield each complete frame with `now` as its arrival time, as the line records none."""
         del realtime
         try:
             data = os.read(self._descriptor, _READ)

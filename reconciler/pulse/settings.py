@@ -33,11 +33,11 @@ class SerialSettings:
 
 @dataclass(frozen=True, slots=True)
 class DiskSettings:
-    """A prepared device (see `disk_layout`).
+    """The settings of a shared disk that is used for heartbeats (see `disk_layout`).
 
-    `slots` maps each server to the number of its slot; `server` is this one. With a `patience`
-    (seconds) the disk is also a mailbox for poison pills: if a server cannot read its own mailbox
-    for that long, its watchdog resets it.
+    `slots` maps each server to the number of its slot. `server` is the name of this server. If
+    `patience` is set, the disk is also a mailbox for poison pills. A server that cannot read its
+    own mailbox for `patience` seconds is then reset by its watchdog.
     """
 
     device: str
@@ -66,8 +66,9 @@ AnyPath = PathSettings | SerialSettings | DiskSettings
 class Configuration:
     """A complete `configure` message. Times are in seconds.
 
-    `dead_man` is the deadline D. For `confirm_within` see `contact`; with 0 nothing is frozen. For
-    `neighbours` see the module of that name; with 0 all servers are neighbours.
+    `dead_man` is the timeout of the dead-man switch. `confirm_within` is explained in the module
+    `contact`; with 0, no group is frozen. `neighbours` is explained in the module of that name;
+    with 0, all servers are neighbours.
     """
 
     cluster: str
@@ -99,7 +100,7 @@ class Configuration:
 
     @property
     def pace(self) -> tuple[object, ...]:
-        """The values that other servers use to judge our heartbeats."""
+        """The timing values by which other servers decide whether our heartbeats are late."""
         slow = {n: p.interval for n, p in self.paths.items() if not isinstance(p, PathSettings)}
         return self.interval, self.misses, slow
 
@@ -110,7 +111,7 @@ class Configuration:
 def parse(message: Mapping[str, Any]) -> Configuration:
     """Return the configuration in a message.
 
-    Raises `ValueError` with a message that shows no key.
+    Raises `ValueError` if the message is invalid. The error never contains a cluster key.
     """
     try:
         if message.get("policy", "keep") != "keep":

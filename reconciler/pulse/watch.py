@@ -1,7 +1,8 @@
-"""The dead-man switch: keeps the kill list and the last lease renewal, and kills when due.
+"""The dead-man switch: kills this server's workloads when its lease renewal is overdue.
 
-`process` calls it, `deadman` decides, and `emergency` acts. The state is also in a file, so that a
-new heartbeat daemon inherits the deadline.
+`process` calls this module. The module `deadman` makes the decision, and `emergency` does the
+killing. The state is also saved in a file, so that a restarted heartbeat daemon keeps the same
+deadline.
 """
 
 import json
@@ -21,10 +22,10 @@ _SAVE_EVERY_S = 1.0
 
 
 class DeadMan:
-    """The state of the dead-man.
+    """The dead-man switch, with its kill list and the time of the last lease renewal.
 
-    `state_path` is a file in /run, which is gone after a reboot, or None to keep nothing. For `end`
-    and `seen_ended` see `emergency`.
+    `state_path` is the file in /run in which the state is saved until a reboot. With None, nothing
+    is saved. For the functions `end` and `seen_ended` see `emergency`.
     """
 
     def __init__(
@@ -79,8 +80,8 @@ class DeadMan:
     def stretch(self, hold: str, until: float, now: float) -> None:
         """Apply an `agent hold`, which lets the agent be down until `until`.
 
-        A repetition of the same hold may only end it earlier. Raises `ValueError` if the hold has
-        no name.
+        Repeating the same hold can shorten it, but not extend it. Raises `ValueError` if the hold
+        has no name.
         """
         if not hold:
             raise ValueError("stretch: the hold has no name")
@@ -91,9 +92,9 @@ class DeadMan:
         self._save(now)
 
     def hold(self, wanted: bool, now: float) -> None:
-        """Record whether a workload that needs the store may be running before it is on the list.
+        """Record whether a workload that needs the store may be running without a kill list entry.
 
-        While this is set, an overdue lease renewal stops the feeding of the watchdog.
+        While this is set, the watchdog is no longer fed once a lease renewal is overdue.
         """
         self._hold = wanted
         self._save(now)
@@ -101,14 +102,18 @@ class DeadMan:
     def set_self_fencing(self, wanted: bool, now: float) -> None:
         """Turn self-fencing on or off.
 
-        While it is on, a server that is cut off for the deadline stops feeding the watchdog. The
-        kill list may be incomplete, so only the agent can say that nothing runs any more.
+        While it is on, a server that is isolated for longer than the dead-man timeout stops feeding
+        the watchdog. Only the agent can report that nothing runs any more, because the kill list
+        may be incomplete.
         """
         self.self_fencing = wanted
         self._save(now)
 
     def needs_acknowledgement(self, now: float, deadline: float) -> bool:
-        """Return whether the last lease renewal is so old that acknowledgements may soon matter."""
+        """Return whether the last lease renewal is so old that self-fencing may soon be due.
+
+        Self-fencing then depends on whether a majority of the servers acknowledges this server.
+        """
         return self.self_fencing and now - self._proven_at > deadline / 2
 
     def acknowledge(self, at: float | None, now: float) -> None:
@@ -121,14 +126,17 @@ class DeadMan:
                 self._save(now)
 
     def promise(self, path: str, seconds: int, read_at: float, now: float) -> None:
-        """Record a mailbox's promise before it is written to the disk, and each later reading."""
+        """Save the watchdog timeout of a poison-pill mailbox, and when the mailbox was last read.
+
+        Call this before the timeout is written to the disk, and after each later read.
+        """
         known = self.promises.get(path)
         self.promises[path] = (seconds, read_at)
         if known is None or seconds > known[0] or now - self._saved_at >= _SAVE_EVERY_S:
             self._save(now)
 
     def take_back(self, paths: Sequence[str]) -> None:
-        """Forget the promises of these disks, which were withdrawn."""
+        """Forget the watchdog timeouts that were withdrawn from the mailboxes on these disks."""
         known = [path for path in paths if path in self.promises]
         for path in known:
             del self.promises[path]
@@ -136,7 +144,7 @@ class DeadMan:
             self._save(self._saved_at)
 
     def condemn(self, now: float) -> None:
-        """Condemn this boot because of a poison pill, regardless of heartbeats and renewals."""
+        """Record that a poison pill was found, so all workloads must stop unconditionally."""
         self.condemned = True
         self.outcomes = self._end(self._entries)
         self.fired += 1
@@ -149,9 +157,10 @@ class DeadMan:
             self._save(now)
 
     def judge(self, now: float, deadline: float, hears_majority: bool | None) -> list[Outcome]:
-        """Decide which entries must not run, and kill them when that is due.
+        """Decide which kill list entries must not run, and kill them when that is due.
 
-        Return the outcomes, or nothing if it fired again with the same result.
+        Return the outcome for each killed entry. Return an empty list if a repeated kill had the
+        same result as before.
         """
         self._inherited = False
         if self.condemned:
@@ -212,9 +221,10 @@ class DeadMan:
             self._kept_isolation = self._state.isolated_since
 
     def may_feed(self) -> bool:
-        """Return False while something still runs that should have been killed.
+        """Return whether the watchdog may be fed.
 
-        Then only a reset can stop it.
+        It may not while something still runs that should have been killed, because only a reset can
+        stop that workload.
         """
         if self.condemned or self._inherited or (self._hold and self._overdue):
             return False
@@ -233,12 +243,12 @@ class DeadMan:
 
     @property
     def due(self) -> Sequence[Mapping[str, Any]]:
-        """The entries that must not run now, according to the last call of `judge`."""
+        """The kill list entries that must not run now, according to the last call of `judge`."""
         return self._due
 
     @property
     def left(self) -> Sequence[Mapping[str, Any]]:
-        """The entries that may run."""
+        """The kill list entries that are still allowed to run."""
         if not self._due:
             return self._entries
         return [entry for entry in self._entries if entry not in self._due]
@@ -249,7 +259,7 @@ class DeadMan:
         return self._hold or self.self_fencing or bool(self._entries)
 
     def summary(self, now: float) -> dict[str, Any]:
-        """Return the fields for the view. Times are in seconds."""
+        """Return the dead-man switch's state for the `view` message. Times are in seconds."""
         since = self._state.isolated_since
         return {
             "proven_at": self._proven_at,

@@ -1,13 +1,15 @@
 """The hardware watchdog, which resets the machine if it is not fed. `process` feeds it.
 
-The agent opens the device and passes the descriptor, so that the device stays open after this
-process ends: a heartbeat daemon that dies neither feeds nor closes it. There are two kinds of
-device. One is a character device with the kernel's ioctls. The other is a unix stream socket to a
-program that does the same, such as one that multiplexes the device, or the stand-in of a lab. It
-reads lines: `timeout SECONDS` (which also arms it), `feed`, and `stop`, which alone disarms it.
+The agent opens the device and passes the descriptor to the heartbeat daemon. So the device stays
+open, but is no longer fed, if the daemon dies.
 
-An open device is never left armed and unfed. If a driver refuses a timeout as too short, the device
-runs with the shortest one that the driver accepts, or with the driver's own, and that one is
+There are two kinds of device. The first is a character device with the kernel's ioctls. The second
+is a Unix stream socket to a program that acts as a watchdog, such as a multiplexer or the lab's
+substitute. That program reads three commands, one per line: `timeout SECONDS` arms it, `feed` feeds
+it, and only `stop` disarms it.
+
+An open device is never left armed and unfed. If a driver refuses a timeout as too short, the
+shortest accepted timeout or the driver's own timeout is used instead. The timeout in effect is
 reported.
 """
 
@@ -44,21 +46,20 @@ def feed_pause_s(timeout: float) -> float:
 
 
 class WatchdogDevice(Protocol):
-    """A device to feed.
+    """The interface of a watchdog device.
 
-    It never blocks, and every call raises `OSError` if the device does not obey.
-
-    `turns` is how often its timeout may pass before it resets the machine.
+    No method blocks. Each raises `OSError` if the device refuses the request. `turns` is the number
+    of timeouts that must expire before the device resets the machine.
     """
 
     turns: int
 
     def set_timeout(self, seconds: int, *, may_feed: bool) -> int:
-        """Set the timeout, and return the time by which the device surely resets.
+        """Set the timeout, and return the seconds within which the unfed watchdog certainly resets.
 
-        If the device has this timeout already, it is not fed: a new heartbeat daemon inherits a
-        deadline. If setting the timeout would feed it, it is left as it is unless `may_feed` is
-        set.
+        If the device has this timeout already, it is not fed, so a restart of the heartbeat daemon
+        does not postpone a reset. If setting the timeout would feed the device, the timeout is
+        changed only if `may_feed` is set.
         """
         ...
 
@@ -68,7 +69,7 @@ class WatchdogDevice(Protocol):
 
 
 class KernelWatchdog:
-    """`/dev/watchdog`, which was armed when it was opened."""
+    """A kernel watchdog device such as `/dev/watchdog`. Opening the device has armed it."""
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
@@ -82,10 +83,10 @@ class KernelWatchdog:
         return known * self.turns
 
     def _shortest(self, wanted: int, known: int) -> int:
-        """Set the wanted timeout, or else the next longer one that the driver accepts.
+        """Set the timeout `wanted`, or else the next longer timeout that the driver accepts.
 
-        Never set one that is longer than both the wanted and the known one: others may rely on
-        that.
+        The timeout is never set to more than both `wanted` and `known`, because other servers may
+        rely on that limit.
         """
         for seconds in (wanted, *range(wanted + 1, min(known, wanted + _LONGER_BY + 1))):
             try:
@@ -123,7 +124,7 @@ class KernelWatchdog:
 
 
 class SocketWatchdog:
-    """A program that stands in for the device."""
+    """A program behind a Unix socket that acts as a watchdog device."""
 
     turns = 1
 
@@ -157,8 +158,8 @@ class Watchdog:
     """The watchdog that this heartbeat daemon feeds, if any.
 
     `timeout` is the number of seconds after the last feeding by which the machine is reset. It is 0
-    while nothing is armed that others may rely on. With `stall`, the device is fed only if an
-    ordinary process was seen to run within that many seconds.
+    if no watchdog is armed that other servers may rely on. If `stall` is set, the device is fed
+    only if a normal-priority process has run within that many seconds.
     """
 
     def __init__(self) -> None:
@@ -172,7 +173,10 @@ class Watchdog:
 
     @property
     def descriptor(self) -> int | None:
-        """The open device's descriptor, to lend to an agent that has lost it. We keep ownership."""
+        """The watchdog's file descriptor, to pass to an agent that no longer has it.
+
+        This object still owns the descriptor.
+        """
         return self._descriptor
 
     @property
@@ -216,8 +220,8 @@ class Watchdog:
     def _set(self, made: WatchdogDevice, wanted: int, *, may_feed: bool) -> int:
         """Set the timeout, and return the one in force. Raises `OSError`.
 
-        Return 0 if the device reports none and cannot be disarmed: it is fed, but nobody may rely
-        on it.
+        Return 0 if the device reports no timeout and cannot be disarmed. Such a device is fed, but
+        fencing must not rely on it.
         """
         try:
             return made.set_timeout(wanted, may_feed=may_feed)
@@ -231,9 +235,10 @@ class Watchdog:
             raise
 
     def feed(self, now: float) -> None:
-        """Feed the device if it is due, unless ordinary processes get no time to run. Never raises.
+        """Feed the watchdog if that is due, unless normal-priority processes get no CPU time.
 
-        Call this at each tick, but only if nothing runs that must not.
+        Call this at each tick, except while a workload runs that should have been killed. This
+        never raises.
         """
         if self._canary.start():
             self._canary.hear(now)
@@ -253,7 +258,7 @@ class Watchdog:
     def disarm(self) -> str:
         """Disarm the device with the magic close, for a graceful end.
 
-        Return the reason if it refuses.
+        Return "" on success, or the reason if the device refuses.
         """
         if self._device is None or self._descriptor is None:
             return ""
@@ -268,7 +273,7 @@ class Watchdog:
         return ""
 
     def summary(self, now: float) -> dict[str, Any]:
-        """Return the fields for the view. `timeout` 0 means that none is armed."""
+        """Return the watchdog's state for the `view` message. `timeout` is 0 if none is armed."""
         fed = round(now - self._fed_at, 3) if math.isfinite(self._fed_at) else None
         silent = round(self._canary.silent_for(now), 3)
         return {

@@ -1,9 +1,9 @@
-"""Tracks when a majority last acknowledged each server, for self-fencing. Pure.
+"""Tracks when a majority last acknowledged each server, for self-fencing. Does no I/O.
 
 A heartbeat acknowledges every server that it does not list as silent. A heartbeat daemon sends the
-same list to all, and leaves a server off it for at least K x H after it heard that server. So
-whoever follows a sender's heartbeats without such a gap has seen every acknowledgement that the
-sender gave.
+same list to all peers. After hearing a server, it leaves that server off the list for at least the
+detection time (allowed misses x interval). So a receiver whose gaps between a sender's heartbeats
+are shorter than that has seen all of the sender's acknowledgements.
 """
 
 from collections.abc import Iterable, Mapping
@@ -15,7 +15,7 @@ _SAFE_GAP = 0.8  # of K x H; the two clocks may differ
 def acknowledged_at(arrivals: Iterable[float], servers: int) -> float | None:
     """Return when a majority last acknowledged this server, or None.
 
-    `arrivals` has the newest acknowledgement of each peer.
+    `arrivals` has the time of each peer's latest acknowledgement.
     """
     needed, newest = servers // 2, sorted(arrivals, reverse=True)
     if not needed:
@@ -24,9 +24,10 @@ def acknowledged_at(arrivals: Iterable[float], servers: int) -> float | None:
 
 
 def unheard_at(listed_since: Iterable[float], servers: int) -> float | None:
-    """Return since when no majority can have acknowledged a server, or None.
+    """Return the time since which no majority can have acknowledged a server, or None.
 
-    `listed_since` tells since when each witness has listed it as silent.
+    `listed_since` has, for each other server, the time since which it has reported that server as
+    silent.
     """
     needed, oldest = servers - servers // 2, sorted(listed_since)
     return oldest[needed - 1] if len(oldest) >= needed else None
@@ -34,7 +35,11 @@ def unheard_at(listed_since: Iterable[float], servers: int) -> float | None:
 
 @dataclass(frozen=True, slots=True)
 class _PeerReport:
-    """A sender's newest heartbeat, and since when it has listed each server without a break."""
+    """A peer's latest heartbeat.
+
+    `since` maps each server that the peer reports as silent to the time since which it has done so
+    without interruption.
+    """
 
     start: str
     sequence: int
@@ -51,7 +56,11 @@ class Witnesses:
     def note(
         self, sender: str, beat: tuple[str, int], silent: frozenset[str], at: float, span: float
     ) -> None:
-        """Record the sender's last heartbeat. `beat` is its start and sequence, `span` is K x H."""
+        """Record which servers the latest heartbeat of `sender` lists as silent.
+
+        `beat` is the heartbeat's start id and sequence number. `span` is the detection time: the
+        allowed misses times the heartbeat interval.
+        """
         if not silent:
             self._of.pop(sender, None)
             return
@@ -67,7 +76,10 @@ class Witnesses:
         self._of[sender] = _PeerReport(start, sequence, at, since)
 
     def unheard_since(self, servers: frozenset[str], heard_after: float) -> dict[str, float]:
-        """Return `unheard_at` by server, from the witnesses heard after `heard_after`."""
+        """Return, by server, the time since which no majority can have acknowledged it.
+
+        Only the reports of servers that were heard after `heard_after` count.
+        """
         times: dict[str, list[float]] = {}
         for sender, testimony in self._of.items():
             if sender in servers and testimony.at >= heard_after:

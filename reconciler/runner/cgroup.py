@@ -1,7 +1,7 @@
 """Creates a cgroup (v2) for each workload, if this server allows it.
 
-This also works if the v2 hierarchy is mounted beside v1 ones. Without a writable hierarchy the
-functions say so, and `tree.py` finds the processes by other marks.
+This also works if the v2 hierarchy is mounted beside v1 hierarchies. Without a writable hierarchy
+no cgroup is created, and `tree.py` finds the workload's processes in other ways.
 """
 
 import errno
@@ -39,7 +39,7 @@ def top() -> str | None:
 
 
 def create(name: str) -> str | None:
-    """Create a cgroup below our own. Return None if this server does not allow it."""
+    """Create a cgroup below this process's own, and return its path, or None if not allowed."""
     parent = own_directory()
     if parent is None:
         return None
@@ -89,7 +89,7 @@ def kill(directory: str) -> bool:
 
 
 def remove(directory: str) -> None:
-    """Remove the empty cgroup and those that the workload created below it. One in use stays."""
+    """Remove a cgroup and the cgroups below it. Any cgroup that still has processes is kept."""
     for place, _, _ in os.walk(directory, topdown=False):
         with suppress(OSError):
             os.rmdir(place)

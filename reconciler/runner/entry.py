@@ -1,8 +1,9 @@
-"""A supervisor's start: receives its job, prepares, and starts the workload on the agent's go.
+"""Starts a supervisor: receives its job, prepares it, and runs it when the agent says so.
 
 `fork_server.py` forks the supervisor. The agent (`adapters.linux.runners`) sends {"job": ...} on
-the control socket and, when its permit is valid, {"go": time}. If the agent goes away before that,
-nothing is left behind. A spare supervisor gets {"load": ...} before its job.
+the control socket. If the agent's permit is valid, it then sends {"go": time}. If the agent
+disconnects before that, nothing is left behind. A spare supervisor gets {"load": ...} before its
+job.
 """
 
 import fcntl
@@ -29,11 +30,11 @@ JOB_LIMIT = 16 << 20
 
 
 class Refused(Exception):
-    """Nothing was started. The message goes to the agent."""
+    """Raised when the supervisor refuses to start a workload. The message is sent to the agent."""
 
 
 def _messages(control: socket.socket) -> Iterator[dict[str, Any]]:
-    """Yield the agent's messages. End this process if the agent is gone or gave up."""
+    """Yield the agent's messages. Exit this process if the agent has closed the connection."""
     lines = json_lines.LineBuffer(JOB_LIMIT)
     while data := control.recv(CHUNK):
         yield from map(json_lines.decode, lines.feed(data))
@@ -41,7 +42,11 @@ def _messages(control: socket.socket) -> Iterator[dict[str, Any]]:
 
 
 def _prepare(job: dict[str, Any], wake: int) -> Holder:
-    """Do everything that can fail before the agent says go. Raises `Refused` or `LaunchError`."""
+    """Prepare a job up to the start of its workload, and return its supervisor.
+
+    Everything that can fail is done here, before the agent sends `go`. Raises `Refused` or
+    `LaunchError`.
+    """
     directory = str(job["directory"])
     os.makedirs(directory, mode=0o700, exist_ok=True)
     os.chdir(directory)  # a unix socket's path is limited to 107 bytes
@@ -86,7 +91,10 @@ def _prepare(job: dict[str, Any], wake: int) -> Holder:
 
 
 def _start_on_go(holder: Holder, control: socket.socket, words: Iterator[dict[str, Any]]) -> None:
-    """Wait for a fresh go, and start the workload. An old go is refused with its age."""
+    """Wait for the agent's `go` message, and then start the workload.
+
+    A `go` message that is too old is refused, and the refusal states its age.
+    """
     while True:
         late = time.monotonic() - float(next(words)["go"])
         if late <= GO_FRESH_S:

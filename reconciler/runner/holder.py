@@ -1,7 +1,7 @@
 """The supervisor's main loop: starts one workload, detects its exit, and stops all of it.
 
-`entry.py` runs it. Once the workload runs, the supervisor needs nobody. It answers `watch` and
-`stop` on its own socket.
+`entry.py` runs this loop. Once the workload runs, the supervisor no longer depends on the agent. It
+answers `watch` and `stop` requests on its own socket.
 """
 
 import os
@@ -28,7 +28,10 @@ _LATE_S = 0.25
 
 @dataclass
 class Client:
-    """One connection: a watcher that knows the state `seen`, or a client that waits for a stop."""
+    """One client connection to the supervisor.
+
+    The client waits either for the workload's state to differ from `seen`, or for a stop to finish.
+    """
 
     connection: socket.socket
     lines: json_lines.LineBuffer = field(default_factory=lambda: json_lines.LineBuffer(LINE_LIMIT))
@@ -38,11 +41,12 @@ class Client:
 
 @dataclass
 class Stop:
-    """A stop that is under way.
+    """The progress of stopping a workload.
 
-    First the stop command runs. Then the signal goes to the main process, and after that to the
-    processes that it left. After a successful command the signal waits until `patience`, because
-    many commands only request the stop. `killing_since` is set once only SIGKILL is left.
+    First the stop command runs. Then the stop signal is sent to the main process, and after that to
+    the remaining processes. After a successful command the signal is delayed until the time
+    `patience`, because many commands return before the workload has stopped. `killing_since` is set
+    when the final step, SIGKILL, begins.
     """
 
     command: list[str]
@@ -58,7 +62,7 @@ class Stop:
     credit_s: float = 120.0  # no more than the agent grants, which must wait longer
 
     def skip_stall(self, waited_s: float, planned_s: float) -> None:
-        """Extend the stop's deadlines by a stall, during which the workload was stalled too."""
+        """Extend the stop's deadlines by the time for which the whole machine has stalled."""
         if waited_s - planned_s > _LATE_S:
             stalled_s = min(waited_s - planned_s, self.credit_s)
             self.credit_s -= stalled_s
@@ -69,7 +73,7 @@ class Stop:
 
     @property
     def failed(self) -> bool:
-        """Whether the command failed although it had to succeed."""
+        """Whether the stop command was required to succeed, and has failed."""
         return self.must_succeed and self.command_pid is None and self.command_code not in (None, 0)
 
 
@@ -148,7 +152,7 @@ class Holder:
 
     @property
     def _is_clearing(self) -> bool:
-        """Whether a long-running program exited by itself, so that its children must be stopped."""
+        """Whether a long-running program has exited by itself, so its children must be stopped."""
         return self.record.state == records.EXITED and not self.job["keep_after_exit"]
 
     def _serve(self, number: int, client: Client | None) -> None:
@@ -250,7 +254,7 @@ class Holder:
         self._note(state=state, exit_code=code)
 
     def _advance(self) -> None:
-        """Do one step of a stop, or of ending what a resident program left behind."""
+        """Do the next step of stopping the workload, or the processes that it left behind."""
         if self.stop is not None:
             self._advance_stop(self.stop)
         elif self._is_clearing:
@@ -293,7 +297,7 @@ class Holder:
             tree.signal_all(tree.below(os.getpid()), stop.signal)
 
     def _give_up(self, problem: str) -> None:
-        """Report that the stop failed. It may be requested again."""
+        """Report to the waiting clients that the stop has failed. They may request it again."""
         if self.stop is not None and self.stop.command_pid is not None:
             tree.signal_all({self.stop.command_pid}, signal.SIGKILL)
         self.stop = None
@@ -333,7 +337,10 @@ class Holder:
             os.unlink(os.path.join(self.directory, records.RECORD))
 
     def _end(self) -> None:
-        """Free the directory for the next supervisor before any client sees this one exit."""
+        """Release the runner's directory, so that the next supervisor can use it.
+
+        This is done before any client sees this supervisor exit.
+        """
         self._drain()
         self.log.settle()
         self.finished = True
@@ -349,7 +356,10 @@ class Holder:
 
 
 def _has_children() -> bool:
-    """Return whether any process of the workload is left: this process adopts all of them."""
+    """Return whether any process of the workload is left.
+
+    Checking for child processes is enough, because the supervisor adopts all orphans.
+    """
     try:
         os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
     except ChildProcessError:

@@ -27,7 +27,7 @@ class LaunchError(Exception):
 
 @dataclass(frozen=True)
 class Identity:
-    """The user and groups that the program runs as. None means the same as the supervisor."""
+    """The user and groups that a program runs as. A field that is None keeps the supervisor's."""
 
     uid: int | None
     gid: int | None
@@ -61,7 +61,7 @@ def become_subreaper() -> None:
 
 
 def read_ahead(program: str, path: str, directory: str) -> None:
-    """Have the kernel begin to read a program from its disk, if it is there already."""
+    """Ask the kernel to preload a program's file into the page cache, if the file exists."""
     for place in [""] if "/" in program else path.split(":"):
         file = os.path.join(directory, place, program)
         if os.path.isfile(file):

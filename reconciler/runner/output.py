@@ -1,4 +1,4 @@
-"""Keeps what a workload writes in a file of limited size, with some older files beside it."""
+"""Writes a workload's output to a log file of limited size, and rotates that file."""
 
 import os
 import struct
@@ -51,15 +51,17 @@ class Concealer:
 
     @staticmethod
     def _overlap(data: bytes, secret: bytes) -> int:
-        """Return how many bytes at the end of the data begin this secret."""
+        """Return the number of bytes at the end of `data` that match the beginning of `secret`."""
         longest = min(len(data), len(secret) - 1)
         return next((n for n in range(longest, 0, -1) if data.endswith(secret[:n])), 0)
 
 
 class OutputLog:
-    """The log file `path`, with `older` files of the same size; `path.1` is the newest of them.
+    """A workload's log file `path`, which is rotated when it is full.
 
-    If the disk is full, output is lost, but the workload runs on. `secrets` never get into a file.
+    `older` is the number of rotated files to keep; `path.1` is the newest. If the disk is full,
+    output is lost, but the workload keeps running. The strings in `secrets` are never written to a
+    file.
     """
 
     def __init__(
@@ -94,7 +96,10 @@ class OutputLog:
             return
 
     def _stamp(self, offset: int) -> None:
-        """Record a timestamp, at most once a millisecond. The output matters more than its time."""
+        """Record the time at which the output at `offset` was written, at most once a millisecond.
+
+        Errors are ignored, so that they do not affect the output itself.
+        """
         now = time.time()
         if offset and 0 <= now - self._stamped_at < 0.001:
             return

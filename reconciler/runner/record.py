@@ -1,7 +1,7 @@
 """A runner's state file, and how to identify a process when its pid may have been reused.
 
-The supervisor writes the record. The agent (`adapters.linux.runners`) reads it, even one that
-started later.
+The supervisor writes the state file. The agent (`adapters.linux.runners`) reads it, even if that
+agent was started after the supervisor.
 """
 
 import json
@@ -35,7 +35,8 @@ class Process:
 class Record:
     """The saved state of one workload.
 
-    `exit_code` is negative for a signal. `token` marks the environment of its processes.
+    `exit_code` is negative if a signal killed the workload. `token` is a value in the environment
+    of the workload's processes, by which they can be found.
     """
 
     name: str
@@ -76,13 +77,13 @@ def write(directory: str, record: Record) -> None:
 def note_emptied(directory: str, record: Record) -> None:
     """Record that the last process of this run has exited. Raises `OSError`.
 
-    It is a file of its own, because older agents refuse a record with a new field.
+    This is stored in a separate file, because older agents refuse a record with a new field.
     """
     replace_file(os.path.join(directory, EMPTIED), record.token)
 
 
 def is_emptied(directory: str, record: Record) -> bool:
-    """Return whether this run is recorded as fully ended, so that no search is needed."""
+    """Return whether all processes of this run are recorded as exited, so none need be sought."""
     if record.state != EXITED or (record.cgroup and os.path.exists(record.cgroup)):
         return False
     try:
@@ -105,7 +106,10 @@ def is_alive(process: Process | None) -> bool:
 
 
 def stat_fields(pid: int) -> list[str] | None:
-    """Return /proc/<pid>/stat from field 3 (state) on: [1] parent, [3] session, [19] start time."""
+    """Return the fields of /proc/<pid>/stat from the third on, or None if there is no such process.
+
+    Index 0 is the state, 1 the parent, 3 the session, and 19 the start time.
+    """
     try:
         with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
             return file.read().rpartition(b")")[2].decode().split()

@@ -81,8 +81,8 @@ def _all_pids() -> list[int]:
 def _in_session_of(pid: int, main: Process | None) -> bool:
     """Return whether a process is in the session of the workload's main process.
 
-    A session keeps its number while any process is in it, so the number cannot have been reused by
-    another session. A new leader with the old number has another start time.
+    The kernel does not reuse a session's ID while any process is in that session. If a new session
+    leader has the same ID, its different start time reveals that.
     """
     if main is None:
         return False

@@ -1,4 +1,4 @@
-"""The store port on a real etcd. Only this package imports gRPC and aetcd."""
+"""Implements the store interface with etcd. Only this package imports gRPC and aetcd."""
 
 from reconciler.adapters.etcd.endpoints import TlsFiles
 from reconciler.adapters.etcd.store import EtcdStore, StoreTiming

@@ -22,15 +22,15 @@ _DONE = ("already", "user name not found", "role name not found")
 
 
 class TooManyLearners(StoreError):
-    """Another server is joining. Only one member may be catching up at a time."""
+    """Raised when another server is still joining: etcd allows only one learner at a time."""
 
 
 class MemberAway(Unavailable):
-    """A voting member is unreachable, and etcd adds no member until it is back."""
+    """Raised when etcd refuses to add a member because a voting member is unreachable."""
 
 
 class NotCaughtUp(StoreError):
-    """The learner is still behind the leader, or has not started."""
+    """Raised when a learner cannot be promoted: it lags behind the leader, or has not started."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +46,7 @@ class EtcdMember:
 
 @dataclass(frozen=True, slots=True)
 class Permission:
-    """One permission of a role: read, or write too, for all keys with a prefix."""
+    """One permission of an etcd role: read or read-write access to all keys with a prefix."""
 
     prefix: str
     write: bool
@@ -107,7 +107,10 @@ class EtcdAdmin:
         raise Unavailable("the store has no leader now")
 
     async def set_peer_urls(self, member_id: int, urls: Sequence[str]) -> None:
-        """Tell the other members where to reach this one. Open connections stay."""
+        """Change the URLs at which the other members contact the member `member_id`.
+
+        Connections that are already open are not affected.
+        """
         await self._call(
             lambda channel: pb.ClusterStub(channel).MemberUpdate,
             pb.MemberUpdateRequest(ID=member_id, peerURLs=urls),

@@ -42,10 +42,13 @@ class Calls:
         self._patience_s = patience_s
 
     async def in_turn(self, what: str, send: Send[T], timeout_s: float, *, once: bool = False) -> T:
-        """Try one member after the other until one answers. The timeouts double with each round.
+        """Send a request to one etcd member after the other, and return the first answer.
 
-        With `once` (a write that must not be repeated), an attempt that may have arrived ends the
-        call with `Indeterminate`. Otherwise a timeout ends it with `Unavailable`.
+        The timeout of an attempt doubles after each round through the members. When `timeout_s` is
+        over, this raises `Unavailable`.
+
+        Set `once` for a write that must not be repeated. Then this raises `Indeterminate` as soon
+        as a failed attempt may have been received by a member.
         """
         loop = asyncio.get_running_loop()
         deadline = loop.time() + max(timeout_s, self._patience_s)
@@ -79,10 +82,11 @@ class Calls:
         timeout_s: float,
         conclusive: Callable[[T], bool] = lambda _answer: True,
     ) -> T:
-        """Start an attempt at the next member every `hedge_s`. The first conclusive answer wins.
+        """Send a request to one more member every `hedge_s`. Return the first conclusive answer.
 
-        An inconclusive answer waits for the attempts under way, because one of them may still
-        change it. Raises `Indeterminate` if an attempt may have arrived without an answer.
+        After an inconclusive answer, this waits for the attempts that are still running, because
+        one of them may change the result. Raises `Indeterminate` if a member may have received the
+        request but did not answer.
         """
         race = _Race(self._endpoints, what, send, conclusive)
         try:
@@ -92,7 +96,7 @@ class Calls:
 
 
 class _Race(Generic[T]):
-    """One hedged call: its attempts under way, and the results of those that ended."""
+    """The state of one hedged call: its running attempts, and the results of the finished ones."""
 
     def __init__(
         self, endpoints: Endpoints, what: str, send: Send[T], conclusive: Callable[[T], bool]
@@ -145,7 +149,10 @@ class _Race(Generic[T]):
             await asyncio.sleep(seconds)
 
     def _collect(self) -> list[T]:
-        """Return the conclusive answer, if any. Raise if the call has ended without one."""
+        """Process the finished attempts, and return a list with the conclusive answer, if any.
+
+        Raise if the call is over and has no such answer.
+        """
         for task in [task for task in self._running if task.done()]:
             earlier = list(self._running)[: list(self._running).index(task)]
             del self._running[task]
@@ -193,7 +200,10 @@ class _Race(Generic[T]):
 
 
 async def attempt(endpoints: Endpoints, endpoint: Endpoint, send: Send[T], budget_s: float) -> T:
-    """Make one attempt at one member. A member that fails moves to the end of the order."""
+    """Send a request once to one etcd member, and return its answer.
+
+    A member that fails is moved to the end of the order in which members are tried.
+    """
     try:
         try:
             return await send(endpoint.wire(), budget_s)

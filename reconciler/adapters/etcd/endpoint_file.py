@@ -1,4 +1,4 @@
-"""Lets a running agent use the store members that were added to or removed from agent.yaml."""
+"""Updates a running agent's list of etcd endpoints when that list changes in agent.yaml."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -15,7 +15,7 @@ INTERVAL_S = 3.0
 async def follow_endpoints(
     path: Path, config: AgentConfig, use: Callable[[Sequence[str]], None]
 ) -> None:
-    """Call `use` whenever the file names other endpoints. Runs until cancelled."""
+    """Call `use` whenever the etcd endpoints in the file change. Runs until cancelled."""
     seen: int | None = None
     endpoints, problem = config.endpoints, ""
     while True:

@@ -61,9 +61,9 @@ class Endpoint:
         self._fingerprint: tuple[tuple[int, int], ...] | None = None
 
     def wire(self) -> Wire:
-        """Return the channel, opened on first use.
+        """Return the gRPC channel to this member, and open it on first use.
 
-        Raises `AttemptFailed` if a file is unreadable.
+        Raises `AttemptFailed` if a certificate or key file is unreadable.
         """
         if self._wire is None:
             try:
@@ -87,14 +87,17 @@ class Endpoint:
         return changed
 
     async def close(self, grace_s: float = 0.0) -> None:
-        """Close the channel. Calls under way have `grace_s` to end, then they fail."""
+        """Close the channel. Running calls fail unless they finish within `grace_s` seconds."""
         wire, self._wire = self._wire, None
         if wire is not None:
             await wire.close(grace_s)
 
 
 class Endpoints:
-    """The members in order of preference. Their probes run in the background until `close`."""
+    """The etcd members in the order in which they are tried.
+
+    Failed members are probed in the background until `close` is called.
+    """
 
     def __init__(self, urls: Sequence[str], tls: TlsFiles | None) -> None:
         if not urls:
@@ -108,11 +111,15 @@ class Endpoints:
 
     @property
     def has_read(self) -> bool:
-        """Whether `known_key` is one that this client has read."""
+        """Whether this client has read `known_key`. If not, that key is still the default."""
         return self.known_key != b"/"
 
     def in_order(self) -> list[Endpoint]:
-        """Return working members as configured (own first), then the failed ones, oldest first."""
+        """Return the etcd members in the order in which to try them.
+
+        Working members come first, in the configured order, which starts with the local member.
+        Failed members follow, starting with the earliest failure.
+        """
         return sorted(self._known, key=lambda endpoint: endpoint.down_since or 0.0)
 
     def configured(self) -> list[Endpoint]:
@@ -126,7 +133,7 @@ class Endpoints:
                 self._learned[endpoint.url] = endpoint
 
     def endpoint(self, url: str) -> Endpoint:
-        """Return the endpoint of one member, to ask only this one. It may be unconfigured."""
+        """Return the endpoint for a member's URL, even if that URL is not in the configuration."""
         for endpoint in self._known:
             if endpoint.url == url:
                 return endpoint
@@ -191,9 +198,10 @@ class Watermark:
             )
 
     def accept(self, header: Header, asked_at_revision: int) -> None:
-        """Accept a linearizable answer unless it is older than its request.
+        """Check that a linearizable response is not outdated.
 
-        `asked_at_revision` is the revision that was known when the request was sent.
+        Its revision must be at least `asked_at_revision`, the newest revision that this client knew
+        when it sent the request.
         """
         self.same_cluster(header)
         if header.revision < asked_at_revision:

@@ -7,7 +7,7 @@ from reconciler.adapters.etcd.endpoints import Endpoint, Endpoints
 
 
 class EtcdFailover:
-    """The part of one client that is notified of lost servers."""
+    """Tells one etcd client which servers have failed, so that it avoids their members."""
 
     def __init__(self, endpoints: Endpoints) -> None:
         self._endpoints = endpoints

@@ -14,7 +14,10 @@ from reconciler.ports.store import (
 
 
 class Kind(Enum):
-    """The kinds of failure. Only after `UNKNOWN` and `BACKWARD` may a write have happened."""
+    """The ways in which a request to an etcd member can fail.
+
+    After `UNKNOWN` or `BACKWARD` a write may have been applied. After any other kind it was not.
+    """
 
     NOT_SENT = auto()  # no connection
     UNTRUSTED = auto()  # TLS refused, or its files cannot be read
@@ -42,7 +45,7 @@ class AttemptFailed(Exception):
 
     @property
     def is_final(self) -> bool:
-        """Whether another member would give the same answer."""
+        """Whether a retry is pointless, because another member would give the same answer."""
         return self.kind in _FINAL
 
     @property
@@ -63,7 +66,10 @@ class AttemptFailed(Exception):
 
 
 def store_error(failures: list[AttemptFailed], what: str) -> StoreError:
-    """Return the port's error for a call that ended after these failures. The last one decides."""
+    """Return the `StoreError` for a call whose attempts failed with `failures`.
+
+    The last failure determines the type of the error.
+    """
     if not failures:
         return Unavailable(f"{what}: no answer in time")
     last = failures[-1]
@@ -123,7 +129,7 @@ _BY_CODE = {
 
 
 def classify(code: str, detail: str) -> Kind:
-    """Return the kind of a gRPC status. Unrecognised ones count as unknown."""
+    """Return the kind of failure for a gRPC status. An unrecognized status is `UNKNOWN`."""
     lowered = detail.lower()
     for text, kind in _BY_TEXT:
         if text.lower() in lowered:

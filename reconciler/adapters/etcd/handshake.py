@@ -11,7 +11,7 @@ TIMEOUT_S = 10.0
 
 
 async def accepts(host: str, port: int, ca: Path, certificate: Path, key: Path) -> bool | None:
-    """Return whether the port accepts the certificate; None if unknown."""
+    """Return whether a TLS server accepts this client certificate, or None if that is unknown."""
     try:
         context = client_context(str(ca))
         context.load_cert_chain(certificate, key)
@@ -28,9 +28,10 @@ async def accepts(host: str, port: int, ca: Path, certificate: Path, key: Path) 
 
 
 async def tested(member: MemberFacts | None, pki: Path) -> MemberFacts | None:
-    """Return the facts, noting if the peer port accepts the agent despite its settings.
+    """Test whether etcd's peer port accepts the agent's certificate although it is set not to.
 
-    etcd ignores a configuration key that it does not know, without a message.
+    Return `member` with the result in `ignores_members_only`. The test is needed because etcd
+    silently ignores configuration keys that it does not know.
     """
     if member is None or not member.members_only or not member.peer_addresses:
         return member

@@ -22,7 +22,10 @@ def addresses_in(urls: str) -> tuple[str, ...]:
 
 
 def member_facts(directory: Path) -> MemberFacts | None:
-    """Return the settings in force, or None without a member or a readable configuration."""
+    """Return the current settings of this server's etcd member.
+
+    Return None if the server has no member, or if its configuration is unreadable.
+    """
     if not (directory / CONFIG).exists():
         return None
     is_due = (directory / BEFORE_RESTART).exists()

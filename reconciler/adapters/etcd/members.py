@@ -20,7 +20,10 @@ _ALARMS = (
 
 
 class Members:
-    """The voting members. The member list has their names, each member reports its own health."""
+    """Queries the voting members of etcd.
+
+    Their names come from etcd's member list. Each member is asked directly for its health.
+    """
 
     def __init__(
         self, endpoints: Endpoints, calls: Calls, watermark: Watermark, clock: Clock
@@ -35,7 +38,11 @@ class Members:
         self._learn_at = 0.0
 
     async def health(self, timeout_s: float) -> tuple[MemberHealth, ...]:
-        """Return the health by server name, or by host until the member list was first read."""
+        """Return the health of each voting member.
+
+        A member is identified by its server's name, or by its host if the member list has not been
+        read yet.
+        """
         if not self._known:
             await self._learn(timeout_s / 2)
             return await self._ask_all(timeout_s / 2)
@@ -68,7 +75,7 @@ class Members:
         return [(urlsplit(urls[0]).hostname or urls[0], urls) for urls in members.values()]
 
     def _urls_of(self, member: Member) -> list[str]:
-        """Return where to ask a member, on each of its networks: configured URLs if possible."""
+        """Return the URLs of a member, one for each of its networks. Prefer configured URLs."""
         known = [e.url for e in self._endpoints.configured() if e.url in member.client_urls]
         return known or list(member.client_urls)
 
@@ -98,7 +105,10 @@ class Members:
         return tuple(found if self._known else members.values())
 
     async def _ask(self, server: str, urls: Sequence[str], timeout_s: float) -> MemberHealth:
-        """Ask on all networks at once, so that a dead one neither hides nor delays the answer."""
+        """Return a member's health, querying all of its URLs at once.
+
+        That way a failed network neither hides nor delays the answer.
+        """
         said: dict[str, MemberStatus | None] = {}
 
         async def answers(url: str) -> bool:
@@ -144,7 +154,7 @@ class Members:
         return True
 
     async def _status(self, endpoint: Endpoint, timeout_s: float) -> MemberStatus | None:
-        """Return leader and alarms, or None if this is not available.
+        """Return a member's status, with its leader and alarms, or None if it is not available.
 
         None does not mean that the member is unhealthy.
         """

@@ -30,7 +30,7 @@ class Usage:
 
 @dataclass(frozen=True, slots=True)
 class _Place:
-    """One member with its endpoint and status."""
+    """One etcd member with its endpoint and status."""
 
     member: Member
     endpoint: Endpoint
@@ -69,7 +69,7 @@ class StoreSpace:
 
         `tell` is called with a progress message for each step.
 
-        Raises `StoreError`. The steps until then remain done, and this may be called again.
+        Raises `StoreError`. Completed steps are not undone, and it is safe to call this again.
         """
         places = await self._places()
         before = tuple(place.usage for place in places)
@@ -128,7 +128,7 @@ class StoreSpace:
     async def _hand_over(self, place: _Place, to: _Place, tell: Callable[[str], None]) -> None:
         """Transfer the leadership, so that writes do not wait for the defragmentation.
 
-        If that fails, writes are only delayed.
+        A failed transfer is harmless: it only means that writes are delayed.
         """
         try:
             status = await place.endpoint.wire().status(CALL_S)

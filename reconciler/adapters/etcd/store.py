@@ -1,4 +1,4 @@
-"""The store port on a real etcd. Used by the agent, `clusterctl` and the contract tests."""
+"""Implements the store interface with etcd, for the agent, `clusterctl` and the contract tests."""
 
 import asyncio
 import builtins
@@ -37,9 +37,11 @@ _LISTING_TRIES = 3
 
 @dataclass(frozen=True, slots=True)
 class StoreTiming:
-    """Times in seconds: between hedged attempts (`hedge_s`), and for one attempt (`attempt_s`).
+    """The timing of requests to etcd, in seconds.
 
-    `patience_s` is the minimum timeout of any call, for a client that does not retry failed calls.
+    `hedge_s` is the delay before a request is also sent to the next member. `attempt_s` is the
+    timeout of one attempt. `patience_s` is the minimum timeout of any call, for a client that does
+    not retry failed calls.
     """
 
     hedge_s: float = 0.05
@@ -68,9 +70,10 @@ class EtcdStore:
         clock: Clock,
         timing: StoreTiming | None = None,
     ) -> Self:
-        """Return a store for these URLs, such as https://10.0.0.1:2379, own first.
+        """Return a store that uses these etcd URLs, such as https://10.0.0.1:2379.
 
-        This contacts no member yet. Raises `ValueError` for a malformed endpoint.
+        List the local member first. No member is contacted yet. Raises `ValueError` for a malformed
+        endpoint.
         """
         return cls(Endpoints(endpoints, tls), clock, timing or StoreTiming())
 
@@ -191,9 +194,9 @@ class EtcdStore:
     async def _find_held(self, wire: Wire, budget_s: float, key: str, renewal: LeaseAnswer) -> None:
         """Raise unless a read through this member shows the key attached to the lease.
 
-        A leader that was replaced while its disk hung renews leases that the cluster has ended, but
-        it cannot answer this read (etcd before 3.4.31, 3.5.0 to 3.5.12). Once it follows the new
-        leader it can, but in another term.
+        In etcd before 3.4.31 and in 3.5.0 to 3.5.12, a leader that was replaced while its disk hung
+        still renews leases that have expired in the cluster. Such a member cannot answer this read.
+        Once it follows the new leader it can answer, but its answer then has another Raft term.
         """
         lease = renewal.lease
         page = await self._page(wire, budget_s, start=key.encode(), end=None)
@@ -242,7 +245,7 @@ class EtcdStore:
 
     @property
     def is_replaced(self) -> bool:
-        """Whether the newest answer came from another cluster than the ones before.
+        """Whether the latest response came from a different etcd cluster than earlier responses.
 
         This store refuses all answers of the new cluster. Connect again to use it.
         """

@@ -26,11 +26,12 @@ _JITTER = random.SystemRandom()
 
 @dataclass(frozen=True, slots=True)
 class WatchTiming:
-    """Times in seconds.
+    """The timing of a watch, in seconds.
 
-    After `progress_s` of silence the member is asked for a progress notification. After
+    After `progress_s` of silence the etcd member is asked for a progress notification. After
     `stale_after_s` of silence the stream is abandoned. `relist_s` is the interval between full
-    listings. A stream stays at another member for `return_s` before it returns to the local one.
+    listings of the prefix. A stream that uses a remote member switches back to the local member
+    after `return_s`.
     """
 
     progress_s: float = 0.5
@@ -44,26 +45,26 @@ class _ListAgain(Exception):
 
 
 class _OwnMemberIsBack(Exception):
-    """The stream should return to the local member.
+    """Raised to move the watch stream from a remote etcd member back to the local member.
 
-    At another server's member, a crash of that server would interrupt the watch just when this one
-    must act.
+    Otherwise a crash of the remote server would interrupt the watch just when this server must
+    react to that crash.
     """
 
 
 class _Unanswered(Exception):
-    """The stream starts after the current revision, and gets no progress notification.
+    """Raised when a stream that starts after the current revision gets no progress notification.
 
     etcd 3.4.38, 3.5.22, 3.6.2 and newer behave like this until something is written. They do answer
-    a stream that begins at the current revision. But its first changes may be 0.1 s late, so it is
-    the second choice.
+    a stream that starts at the current revision. Such a stream is only the fallback, because its
+    first changes may arrive 0.1 s late.
     """
 
 
 class Watch:
-    """The watch of one prefix.
+    """Watches all keys with one prefix for changes.
 
-    `read_prefix` lists it through the store. Iterate over `batches` once.
+    `read_prefix` is the function that lists these keys. Iterate over `batches` only once.
     """
 
     def __init__(
@@ -120,9 +121,9 @@ class Watch:
                 self._backoff_s = min(self._backoff_s * 2, _LAST_BACKOFF_S)
 
     async def _list(self) -> WatchBatch:
-        """Return the whole prefix as a difference to the known state.
+        """List all keys with the prefix, and return how they differ from the known state.
 
-        The first time that is everything.
+        The first call returns all keys.
         """
         listing = await self._read_prefix(self._prefix)
         present = {item.key: item.mod_revision for item in listing.items}
@@ -139,9 +140,9 @@ class Watch:
         return WatchBatch(listing.revision, tuple(gone + fresh), listed=True)
 
     async def _stream(self) -> AsyncGenerator[WatchBatch, None]:
-        """Yield the batches of one stream.
+        """Open one watch stream, and yield its batches of changes.
 
-        It ends with `AttemptFailed`, `Denied` or an exception from above.
+        This always ends with an exception: `AttemptFailed`, `Denied`, or one of this module's own.
         """
         endpoint, own = self._endpoints.in_order()[0], self._endpoints.configured()[0]
         loop = asyncio.get_running_loop()
@@ -185,7 +186,10 @@ class Watch:
         *,
         ahead: bool,
     ) -> None:
-        """Wait for a response, or for a lease renewal that shows that nothing was missed."""
+        """Wait for the stream's next response.
+
+        A lease renewal can show in the meantime that the silent stream has missed no change.
+        """
         loop = asyncio.get_running_loop()
         silent_since, is_asked = self._heard_at, False
         while True:
@@ -216,7 +220,7 @@ class Watch:
     def _confirmed_at(self, endpoint: Endpoint) -> float:
         """Return when a lease renewal at this member last showed the stream to be up to date.
 
-        There is no such time if something was written since the stream's last response.
+        Return minus infinity if something was written since the stream's last response.
         """
         at, revision = endpoint.wire().confirmed
         is_current = revision == self._answered_revision and endpoint.down_since is None
@@ -235,7 +239,7 @@ class Watch:
             raise AttemptFailed(Kind.UNKNOWN, "the member takes no requests") from None
 
     def _accept(self, answer: WatchAnswer) -> WatchBatch:
-        """Return the batch of an answer. Raise if the answer ends the stream."""
+        """Convert a watch response to a batch of changes. Raise if it terminates the stream."""
         self._watermark.same_cluster(answer.header)
         if answer.compact_revision:
             raise _ListAgain
@@ -270,7 +274,7 @@ class Watch:
 
 
 async def _end(reader: "asyncio.Task[WatchAnswer]") -> None:
-    """Wait for a reader whose stream was cancelled. Normally it ends at once."""
+    """Wait for the reading task of a cancelled stream to finish, which is normally immediate."""
     reader.add_done_callback(_see)
     ended, _ = await asyncio.wait({reader}, timeout=_END_S)
     if not ended:
@@ -278,6 +282,6 @@ async def _end(reader: "asyncio.Task[WatchAnswer]") -> None:
 
 
 def _see(reader: "asyncio.Task[WatchAnswer]") -> None:
-    """Mark a reader's failure as retrieved, because its stream is over already."""
+    """Retrieve the exception of a finished stream's reading task, so that it is not logged."""
     if not reader.cancelled():
         reader.exception()

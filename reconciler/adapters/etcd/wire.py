@@ -70,7 +70,7 @@ class Page:
 class TransactionAnswer:
     """The answer to a transaction.
 
-    If the compares failed, `found` has every compared key and the guard.
+    If the transaction's conditions were not met, `found` has every compared key and the guard key.
     """
 
     header: Header
@@ -143,9 +143,9 @@ class Wire:
         limit: int = 0,
         revision: int = 0,
     ) -> Page:
-        """Read the range [start, end) or one key, linearizably.
+        """Read one key or the key range [start, end) with a linearizable read.
 
-        `revision` 0 means the current one.
+        With `revision` 0, the current revision is read.
         """
         request = rpc.RangeRequest(key=start, range_end=end, limit=limit, revision=revision)
         answer = await _unary(self._kv.Range, request, timeout_s)
@@ -158,21 +158,19 @@ class Wire:
         return Page(_header(answer), tuple(_key_value(kv) for kv in answer.kvs), answer.more)
 
     async def answers(self, key: bytes, timeout_s: float) -> Header | None:
-        """Raise unless this member responds, even without a leader.
+        """Check that this etcd member responds, with or without a leader. Raise if it does not.
 
-        Return None if access is denied.
-
-        `status` needs the root role in etcd 3.4.42 and newer, 3.5.28 to 3.5.31 and 3.6.0 to 3.6.11.
+        Return the response header, or None if access is denied. This does not use `status`, which
+        needs the root role in etcd 3.4.42 and newer, 3.5.28 to 3.5.31 and 3.6.0 to 3.6.11.
         """
         request = rpc.RangeRequest(key=key, serializable=True, count_only=True)
         return await _refusal_is_an_answer(_unary(self._kv.Range, request, timeout_s, metadata=()))
 
     async def follows(self, key: bytes, timeout_s: float) -> Header | None:
-        """Raise unless this member reaches a leader with a quorum.
+        """Check that this etcd member is in contact with a leader that has a quorum. Raise if not.
 
-        Return None if access is denied.
-
-        etcd confirms the leader first, and checks permissions after that.
+        Return the response header, or None if access is denied. A denial passes the check too,
+        because etcd confirms the leader before it checks permissions.
         """
         request = rpc.RangeRequest(key=key, count_only=True)
         return await _refusal_is_an_answer(_unary(self._kv.Range, request, timeout_s))
@@ -228,7 +226,10 @@ class Wire:
         return LeaseAnswer(_header(answer), lease, float(answer.TTL))
 
     async def status(self, timeout_s: float) -> MemberStatus:
-        """Return this member's status, even without a leader. Some releases allow only root."""
+        """Return this member's status, even if it has no leader.
+
+        Some etcd releases allow this call only for the root user.
+        """
         answer = await _unary(self._maintenance.Status, rpc.StatusRequest(), timeout_s, metadata=())
         return MemberStatus(
             _header(answer),
@@ -252,7 +253,10 @@ class Wire:
         )
 
     async def move_leader(self, to_member_id: int, timeout_s: float) -> None:
-        """Transfer the leadership. Only the leader can, and newer releases allow only root."""
+        """Transfer the etcd leadership to another member.
+
+        This call must be sent to the leader. Newer etcd releases allow it only for the root user.
+        """
         request = rpc.MoveLeaderRequest(targetID=to_member_id)
         await _unary(self._maintenance.MoveLeader, request, timeout_s)
 
@@ -265,11 +269,14 @@ class Wire:
         await _unary(self._kv.Compact, request, timeout_s)
 
     async def defragment(self, timeout_s: float) -> None:
-        """Shrink the file to what is used. The member answers nothing meanwhile."""
+        """Shrink this member's database file to the size in use.
+
+        The member answers no requests in the meantime.
+        """
         await _unary(self._maintenance.Defragment, rpc.DefragmentRequest(), timeout_s)
 
     async def disarm_no_space(self, timeout_s: float) -> None:
-        """Clear the alarm for all members. Members that are still full raise it again."""
+        """Clear the NOSPACE alarm of all members. A member that is still full raises it again."""
         ask = rpc.AlarmRequest(action=rpc.AlarmRequest.GET)
         answer = await _unary(self._maintenance.Alarm, ask, timeout_s)
         for raised in answer.alarms:

@@ -14,7 +14,7 @@ from reconciler.files import replace_file
 def keep_copy(program: Path, root: Path, copies: Path) -> None:
     """Copy the agent's files from below `root` to the same places below `copies`.
 
-    A full disk must not fail a start, so errors only mean that there is no new copy.
+    Errors are ignored, because a full disk must not make the start of a resource fail.
     """
     library = root / "lib" / program.parent.name
     with suppress(OSError):

@@ -10,7 +10,7 @@ from reconciler.files import replace_file
 def write_json(path: Path, content: dict[str, Any]) -> None:
     """Replace the file atomically, with mode 0600.
 
-    No fsync, since /run does not outlive the kernel.
+    No fsync is needed, because /run is lost at a reboot anyway.
     """
     path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
     replace_file(path, json.dumps(content))
@@ -28,8 +28,9 @@ def read_json(path: Path) -> dict[str, Any] | None:
 def json_files(directory: Path) -> list[Path]:
     """Return the `*.json` files of a directory in order, or [] if there is no such directory.
 
-    Raises `OSError` if the directory cannot be read. `Path.glob` would find nothing then (Python
-    3.13), and an agent without free descriptors would believe that this server runs nothing.
+    Raises `OSError` if the directory cannot be read. In Python 3.13, `Path.glob` would return
+    nothing in that case. An agent that has run out of file descriptors would then believe that this
+    server runs nothing.
     """
     try:
         return sorted(path for path in directory.iterdir() if path.suffix == ".json")
@@ -40,7 +41,7 @@ def json_files(directory: Path) -> list[Path]:
 def is_there(path: Path) -> bool:
     """Return whether a file exists. Raises `OSError` if that is unknown.
 
-    `Path.exists` would return False then (Python 3.14).
+    In Python 3.14, `Path.exists` would return False instead of raising.
     """
     try:
         path.stat()

@@ -1,4 +1,4 @@
-"""Finds out quickly whether a disk looks blank. `zero_scan` reads the rest before mkfs may run.
+"""Checks quickly whether a disk looks blank. Before mkfs may run, `zero_scan` reads all of it.
 
 A disk is blank if it has zeros wherever file systems, partition tables, RAID, LVM and encryption
 keep a signature or a copy of one, and `blkid` finds no signature. A disk that has lost only its
@@ -97,7 +97,8 @@ async def _traced(device: str, limit: int | None = None) -> int | None:
 def first_trace(device: str, limit: int | None = None) -> int | None:
     """Return the offset of the first byte that is not zero, or None. Raises `OSError`.
 
-    This reads the signature locations, or only the first `limit` bytes.
+    This reads only the places where signatures are stored, or the first `limit` bytes if a limit is
+    given.
     """
     descriptor = os.open(device, os.O_RDONLY | os.O_CLOEXEC)
     try:

@@ -1,9 +1,12 @@
 """Runs each mirror's engine with the metadata of its disk (`ports.mirrors.Mirrors`).
 
-DRBD overwrites any side with new metadata as soon as it connects. So a disk with data of unknown
-lineage is *held*: DRBD gets it only when it was chosen as the source, or discarded by an operator.
-A disk that looks blank is held until all of it has been read. The built-in engine has this guard
-itself. Hybrid disks carry their metadata and need no binding.
+DRBD overwrites a disk that has new metadata as soon as it connects. So a disk with data of unknown
+origin is *held*, which means that it is not given to DRBD. It is released when it is chosen as the
+source of the copy, or when an operator discards its data. A disk that looks blank is held until all
+of it has been read.
+
+The built-in engine has this protection itself. Hybrid disks contain their own metadata and need no
+binding.
 """
 
 import asyncio
@@ -43,9 +46,10 @@ _T = TypeVar("_T")
 
 @dataclass(frozen=True, slots=True)
 class _Side:
-    """One local side.
+    """This server's side of one mirror.
 
-    `plan` comes from the spec; `content` is read only for data without lineage.
+    `plan` comes from the spec. `content` describes the disk's data, and is read only if no mirror
+    metadata belongs to that data.
     """
 
     plan: MirrorPlan
@@ -55,7 +59,7 @@ class _Side:
 
 
 class BoundMirrors(LinuxMirrorEngines):
-    """The engines of this server, each bound to one disk."""
+    """The mirror engines of this server, each bound to one disk."""
 
     def __init__(
         self, run_directory: Path, cluster_key: Path | None, boot: str, pki: Path | None = None
@@ -150,7 +154,10 @@ class BoundMirrors(LinuxMirrorEngines):
         self._sides[name] = _Side(plan, binding, found if fresh else None, layout)
 
     async def _scan(self, plan: MirrorPlan, held: str) -> BlankScan | None:
-        """Read more of a held disk. Return None if a sample already shows data."""
+        """Continue to check that a disk is blank before DRBD gets it, and return the progress.
+
+        Return None if a quick sample already shows data on the disk.
+        """
         if await self._io(plan.name, bindings.holds, plan.data):
             self._scans.pop((held, plan.size), None)
             return None
@@ -165,7 +172,11 @@ class BoundMirrors(LinuxMirrorEngines):
         return binding
 
     async def _kept(self, plan: MirrorPlan, view: EngineView) -> Binding | None:
-        """Return the binding of the running engine, or end that engine if it has another disk."""
+        """Return the disk binding of the running engine if that engine can stay in use.
+
+        Otherwise, for example if it uses another disk than the plan, stop the engine and return
+        None.
+        """
         binding = await self._running(plan.name)
         if binding is not None and await self._was_reset(plan.name, binding):
             if view.serves:
@@ -212,7 +223,7 @@ class BoundMirrors(LinuxMirrorEngines):
         return drbd.get("plan") or read_json(self._root / name / "settings.json") or {}
 
     async def _free_disk(self, plan: MirrorPlan) -> None:
-        """End an engine that still has this disk under the mirror's former name."""
+        """Stop an engine that still uses this disk under the mirror's former name."""
         deadline = time.monotonic() + WANTED_FOR_S
         for other, data in await self._io(plan.name, self._same_disk, plan):
             while (view := await super().view(other)) is not None:
@@ -316,7 +327,7 @@ class BoundMirrors(LinuxMirrorEngines):
                     await self._io(name, bindings.seal, binding)
 
     async def _io(self, name: str, call: Callable[[_A], _T], argument: _A) -> _T:
-        """Run a blocking call. A disk that hangs occupies at most one thread."""
+        """Run a blocking disk call in a thread. A disk that hangs occupies at most one thread."""
         try:
             async with awake_timeout(DISK_TIMEOUT_S):
                 if (earlier := self._pending.get(name)) is not None and not earlier.done():
@@ -331,13 +342,13 @@ class BoundMirrors(LinuxMirrorEngines):
 
 
 def _would_grow_unchecked(plan: MirrorPlan, view: EngineView) -> bool:
-    """Return whether this is an idle engine from before 0.3.0, on a device that is to grow."""
+    """Return whether an idle engine from before 0.3.0 runs on a device that must be enlarged."""
     is_older = bool(view.details.get("room")) and not view.details.get("checks_growth")
     return is_older and not view.serves and view.header.size < plan.size
 
 
 def _generation(view: EngineView) -> str:
-    """Return the generation of a side's data, or "" while a copy may be replacing it."""
+    """Return the generation ID of the local data, or "" while a resync may be overwriting it."""
     header = view.header
     is_target = not header.consistent or (header.fresh and view.details.get("connected"))
     return "" if is_target else header.current

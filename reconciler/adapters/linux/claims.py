@@ -1,4 +1,7 @@
-"""The claims of resources (`ports.claims.Claims`), as files in `<run directory>/claims`."""
+"""Records which resources were started here (`ports.claims.Claims`).
+
+Each record, called a claim, is a file in `<run directory>/claims`.
+"""
 
 import asyncio
 from collections.abc import Mapping
@@ -11,7 +14,7 @@ from reconciler.ports.host import HostError
 
 
 class LinuxClaims:
-    """Reads the files once: only the agent writes them."""
+    """The claim files of this server. They are read only once, as only the agent writes them."""
 
     def __init__(self, run_directory: Path) -> None:
         self._directory = run_directory / "claims"
@@ -52,7 +55,10 @@ class LinuxClaims:
 
 
 def _read(path: Path) -> ResourceClaim:
-    """Read a claim of any version. A damaged one has epoch 0, so that every stop ends it."""
+    """Read a claim file that any version of the agent has written.
+
+    A damaged file yields a claim with epoch 0, so that a stop with any epoch applies to it.
+    """
     content = {"epoch": 0, **(read_json(path) or {})}
     names = (field.name for field in fields(ResourceClaim))
     return ResourceClaim(**{name: content[name] for name in names if name in content})

@@ -1,7 +1,7 @@
 """Runs one short program until it ends or times out. The adapters for disks use this.
 
-The program ends with the agent, even if the agent is killed. Otherwise it could still work on a
-disk without a permit, unknown to the next agent.
+The program is terminated when the agent exits, even if the agent is killed. Otherwise it could keep
+working on a disk without permission, and the next agent would not know of it.
 """
 
 import asyncio
@@ -31,7 +31,7 @@ _NO_REASON = re.compile(
 
 
 def failed(what: str, output: str) -> HostError:
-    """Return the error of a failed program: `what`, and the first line that says why.
+    """Return a `HostError` for a failed program, with `what` and the first line giving a cause.
 
     The complete output is attached for the event.
     """

@@ -17,7 +17,10 @@ def has_engine() -> bool:
 
 
 def clients_of(held: Record | UnitClaim) -> tuple[tuple[str, ...], ...]:
-    """Return the arguments of the clients that use the same container engine as the agent."""
+    """Return the command lines of the docker and podman processes that a resource runs.
+
+    Only processes that use the same container engine as the agent are included.
+    """
     found = []
     for pid in sorted(_processes(held)):
         entry = Path(f"/proc/{pid}")

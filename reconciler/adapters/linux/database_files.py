@@ -12,7 +12,10 @@ TIMEOUT_S = 10.0
 async def files_outside(
     host: Host, probes: Probes, resources: Sequence[str], disks: Sequence[str]
 ) -> Sequence[str] | None:
-    """Return the paths, or None if the resources run no database. Raises `HostError`."""
+    """Return the paths of the database files that are not on one of `disks`.
+
+    Return None if the resources run no database. Raises `HostError`.
+    """
     claims, held = host.units.claims(), host.runners.names()
     runners = [await host.runners.observe(name) for name in resources if name in held]
     settings = {

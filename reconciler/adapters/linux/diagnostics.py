@@ -22,7 +22,10 @@ async def answers(
     resources: Mapping[str, Resource],
     network: Network | None = None,
 ) -> AsyncGenerator[bytes, None]:
-    """Yield each `LogBatch` as it is stored. Raises `OSError` if no process can be started."""
+    """Run a diagnostics query in a child process, and yield each `LogBatch` as encoded bytes.
+
+    Raises `OSError` if the process cannot be started.
+    """
     if query.topic == "neighbours" and network is not None:
         yield (await _neighbours(query, network)).to_bytes()
         return
@@ -68,7 +71,10 @@ async def _neighbours(query: LogQuery, network: Network) -> LogBatch:
 
 
 def _units(query: LogQuery, resources: Mapping[str, Resource]) -> dict[str, str]:
-    """Map units to resources. Only the specs name units, so a request reads no other journal."""
+    """Map systemd units to the resources that use them.
+
+    The unit names come only from the specs, so a request cannot read the journal of other units.
+    """
     from reconciler.adapters.linux.unit_runners import PREFIX
 
     found = {}

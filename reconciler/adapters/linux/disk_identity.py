@@ -35,7 +35,10 @@ class Identity:
     sequence: int = 0
 
     def continues(self, earlier: "Identity") -> bool:
-        """Return whether this is the same disk, neither reformatted nor reset to an older state."""
+        """Return whether this is the same disk as `earlier`.
+
+        A disk that was reformatted or rolled back to an older state does not count as the same.
+        """
         same_data = self.uuid == earlier.uuid and self.sequence >= earlier.sequence
         return self.medium == earlier.medium and (same_data or not earlier.uuid)
 

@@ -25,9 +25,10 @@ _FIELDS = tuple(Claim.__dataclass_fields__)
 class LinuxDisks:
     """The shared disks of this server.
 
-    Claims are files below `<run directory>/disks`, so they end with the boot, as mounts do. `ca` is
-    the certificate of the cluster's authority. It makes our keys differ from those of another
-    cluster that sees the same disk by mistake and has a resource of the same name.
+    Claims are files below `<run directory>/disks`, so a reboot removes them, as it does mounts.
+
+    `ca` is the certificate of the cluster's CA. It makes our reservation keys differ from those of
+    another cluster that sees the same disk by mistake and has a resource of the same name.
     """
 
     def __init__(self, run_directory: Path, ca: Path | None = None) -> None:
@@ -116,7 +117,10 @@ class LinuxDisks:
 
 
 async def _ask(*words: str) -> dict[str, Any]:
-    """Return the answer. Raises `HostError` with the error of the device or of the process."""
+    """Run one disk request in a child process, and return its answer.
+
+    Raises `HostError` if the device or the process fails.
+    """
     command = children.command("reconciler.disks", *words)
     code, output = await run(command, ANSWER_TIMEOUT_S, children.environment(), limit=1 << 16)
     try:

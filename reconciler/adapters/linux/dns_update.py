@@ -1,9 +1,9 @@
 """Sends signed DNS queries and updates to one name server. `names` chooses the server.
 
-Each name that the cluster manages has a TXT record `clusterctl OWNER EPOCH`, its mark. An update
-requires that the mark is still the one that was read, or that the name has no such records at all.
-It therefore never overwrites foreign records, and an update that arrives after the next owner's is
-refused.
+Each name that the cluster manages is marked with a TXT record `clusterctl OWNER EPOCH`. An update
+succeeds only if that record is unchanged since it was read, or if the name has no such records at
+all. So an update never overwrites records that the cluster did not create. A late update from a
+previous owner is refused.
 """
 
 import asyncio
@@ -48,7 +48,7 @@ class _Records:
 
 @dataclass(frozen=True, slots=True)
 class _Mark:
-    """Our mark as it was read, with its epoch."""
+    """The TXT record that marks a DNS name as managed by the cluster, with its epoch."""
 
     text: str
     epoch: int
@@ -92,7 +92,7 @@ def _key(servers: NameServers) -> dns.tsig.Key:
 
 
 class NameServer:
-    """One server. Its public methods are those of `ports.names.Names`."""
+    """One DNS server. Its public methods are those of `ports.names.Names`."""
 
     def __init__(
         self,
@@ -149,7 +149,10 @@ class NameServer:
             await self._commit(update, records)
 
     async def _begin(self, records: _Records) -> tuple[dns.update.UpdateMessage, _Mark | None]:
-        """Return an update with its prerequisites, and our mark if the name has it."""
+        """Return a new DNS update message with its prerequisites, and the name's ownership record.
+
+        The second value is None if the name has no such TXT record from this cluster.
+        """
         update = dns.update.UpdateMessage(await self._zone(records))
         texts = sorted(await self._values(records.name, ("TXT",)))
         for text in texts:

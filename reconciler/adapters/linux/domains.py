@@ -1,8 +1,11 @@
 """Runs virtual machines through libvirt's system daemon (`ports.domains.Domains`).
 
-A machine outlives that daemon, so its QEMU is found and ended without it. A daemon that hangs may
-carry out a request much later. So a machine is created paused, and resumed in a second step: a late
-start runs no guest, and a late resume finds that its QEMU has been ended.
+A virtual machine keeps running if that daemon exits, so this module can find and kill its QEMU
+process without the daemon.
+
+A daemon that hangs may carry out a request much later. So a machine is created paused, and resumed
+in a second step. A late start then runs no guest, and a late resume fails because QEMU has been
+killed.
 """
 
 import asyncio
@@ -104,7 +107,10 @@ class LinuxDomains:
 
     @contextmanager
     def _process(self, domain: str, ended: asyncio.Future[None]) -> Iterator[int | None]:
-        """Yield a descriptor of the domain's QEMU, if any. `ended` is resolved when it exits."""
+        """Yield a descriptor of the domain's QEMU process, or None if there is no such process.
+
+        The future `ended` is resolved when the process exits.
+        """
         loop, pid, process = asyncio.get_running_loop(), self.pid(domain), None
         with suppress(ProcessLookupError):
             process = os.pidfd_open(pid) if pid is not None else None
@@ -141,7 +147,7 @@ class LinuxDomains:
             del self._waiters[waiter]
 
     def _wake(self, domain: str | None) -> None:
-        """Wake the tasks that wait for this domain, or for any. Runs in libvirt's thread."""
+        """Wake the tasks that wait for this domain or for any domain. Runs in libvirt's thread."""
         for waiter, wanted in self._waiters.copy().items():
             if domain in (None, wanted):
                 waiter.get_loop().call_soon_threadsafe(settle, waiter)
@@ -149,7 +155,7 @@ class LinuxDomains:
     # -- through the daemon --------------------------------------------------------------------
 
     def _connect(self) -> Connection:
-        """Return the connection, a new one after a restart of the daemon. Runs in a thread."""
+        """Return the connection to libvirt, reconnecting after its restart. Runs in a thread."""
         if not self._connecting.acquire(timeout=CALL_TIMEOUT_S):
             raise HostError(SILENT)
         try:
@@ -233,7 +239,7 @@ async def _tell_progress(domain: Domain, tell: Callable[[int], None]) -> None:
 def _is_qemu_of(domain: str, process: Path) -> bool:
     """Return whether the process is the domain's QEMU.
 
-    A PID file may be stale without the daemon.
+    The PID file is not enough, because it may be stale while libvirt's daemon is down.
     """
     words = (process / "cmdline").read_bytes().split(b"\0")
     if any(words):
@@ -244,7 +250,7 @@ def _is_qemu_of(domain: str, process: Path) -> bool:
 
 
 def read_definition(xml: bytes, version: str, *, autostart: bool) -> Definition:
-    """Return the prerequisites in a domain's XML, for a server with this libvirt version."""
+    """Parse a domain's XML, and return what it requires of a server with this libvirt version."""
     from xml.etree.ElementTree import fromstring
 
     root = fromstring(xml)  # noqa: S314 - the daemon wrote it
@@ -270,7 +276,7 @@ def _is_needed(source: Mapping[str, str]) -> bool:
 
 
 async def _ask(call: Callable[[], T]) -> T:
-    """Make a call that the daemon answers at once."""
+    """Make a libvirt call that is expected to finish quickly, and return its result."""
     try:
         async with awake_timeout(CALL_TIMEOUT_S):
             return await _in_thread(call)

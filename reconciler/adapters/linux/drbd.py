@@ -1,7 +1,8 @@
-"""Mirrors with DRBD as their engine (`ports.mirrors.Mirrors`).
+"""Runs mirrors that use DRBD as their engine (`ports.mirrors.Mirrors`).
 
 DRBD is a kernel module that is controlled with its own tools. As with the built-in engine, the
-record and the permit decide what it may do. `reconciler.drbd.rules` has the rules.
+mirror's record in the store and the owner's permit decide what DRBD may do. The rules are in
+`reconciler.drbd.rules`.
 """
 
 import asyncio
@@ -132,11 +133,14 @@ class LinuxDrbd:
         )
 
     async def _ids(self, side: DrbdSide, state: State) -> Generations:
-        """Return the generations of this side. A side that lost its disk has none."""
+        """Return DRBD's generation IDs for the local disk. There are none if the disk was lost."""
         return NONE if state.disk in rules.WITHOUT_DISK else await side.generations()
 
     async def prepare(self, name: str, named: str) -> str:  # noqa: ARG002 - DRBD has ids of its own
-        """Return the current generation. DRBD begins a new one when it writes without its peer."""
+        """Prepare the local side for promotion, and return its current generation ID.
+
+        DRBD itself starts a new generation when it writes without its peer.
+        """
         side = self._side(name)
         async with self._alone_with(name):
             state, ids = await self._state(side), await side.generations()
@@ -203,8 +207,8 @@ class LinuxDrbd:
     async def abort(self, name: str, reason: str) -> None:
         """Raise if writes are suspended, because DRBD cannot make them fail.
 
-        It could only release them as if they were written. That would be a false acknowledgement,
-        so the server has to go down instead.
+        DRBD could only complete those writes as if they had succeeded. That would be a false
+        acknowledgement, so the server has to go down instead.
         """
         state = await self._side(name).state()
         if state is not None and state.suspended:
@@ -252,11 +256,10 @@ class LinuxDrbd:
         return known is not None and known.wants_copy
 
     async def _settle(self, side: DrbdSide, asked: Ask, decide: Decide) -> None:
-        """Request the change of the record, and resume DRBD if it is granted.
+        """Ask to change the mirror's record in the store, and resume DRBD's I/O if that is granted.
 
-        Otherwise DRBD stays suspended permanently.
-
-        At no point does the marker file promise more than the record does.
+        If it is refused, I/O stays suspended permanently. The marker file that lets DRBD write
+        without its peer is created only after the record allows that.
         """
         if asked.kind == "both":
             await self._name_both(side, asked, decide)
@@ -274,7 +277,7 @@ class LinuxDrbd:
             side.note(told=asked.generation, held=False)
 
     async def _part(self, side: DrbdSide) -> None:
-        """Disconnect for a moment.
+        """Disconnect DRBD from its peer for a moment.
 
         On the reconnect DRBD copies the differences that a comparison found.
         """
@@ -339,7 +342,7 @@ class LinuxDrbd:
 def _compared(
     side: DrbdSide, known: Comparison | None, state: State, ids: Generations
 ) -> Comparison | None:
-    """Return the current state of a comparison.
+    """Return the state of DRBD's online comparison of the two disks.
 
     `known` must have been read before `state`. Otherwise a comparison that began in between would
     look finished.

@@ -20,7 +20,7 @@ _SERVES = "this side is the primary: send the request to the other side"
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """One request, and the side of the mirror that it is about."""
+    """An operator's request about a DRBD mirror, with the side of the mirror that it concerns."""
 
     side: DrbdSide
     state: State
@@ -33,7 +33,10 @@ class Request:
 
 
 async def carry_out(side: DrbdSide, state: State, request: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Carry out a request. Raises `HostError` if it is impossible, or not offered."""
+    """Carry out an operator's request on a DRBD mirror, and return the answer.
+
+    Raises `HostError` if the request is impossible now, or is not supported with DRBD.
+    """
     what = str(request.get("do"))
     if what not in _REQUESTS:
         raise HostError(f"engine drbd does not offer {what!r}")

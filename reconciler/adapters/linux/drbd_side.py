@@ -1,8 +1,8 @@
 """The local side of one DRBD mirror: its files, its backing devices, and calls of DRBD's tools.
 
-Used by `drbd`. `<run directory>/mirrors/<name>` holds the state that ends with the boot:
-`drbd.json` (the plan and the primary's epoch), and the marker files `alone` and `split`, which
-DRBD's handlers use too.
+Used by `drbd`. `<run directory>/mirrors/<name>` holds the state that a reboot discards. The file
+`drbd.json` there has the plan and the primary's epoch. The marker files `alone` and `split` are
+shared with DRBD's handlers.
 """
 
 import asyncio
@@ -60,7 +60,10 @@ class DrbdSide:
     # -- its state -------------------------------------------------------------------------------
 
     def notes(self) -> Mapping[str, Any]:
-        """Return {"plan", "epoch", "refusal", "isolated", "check", …}, or {} for other engines."""
+        """Return the saved state of this DRBD mirror, or {} if the mirror uses another engine.
+
+        Its keys include "plan", "epoch", "refusal", "isolated" and "check".
+        """
         return read_json(self._notes) or {}
 
     def note(self, **changes: Any) -> None:
@@ -74,8 +77,8 @@ class DrbdSide:
     def may_connect(self, *, serves: bool) -> bool:
         """Return whether this side may connect now.
 
-        After a split brain the primary retries periodically, because the other side may have been
-        discarded by now. The secondary waits for an operator.
+        After a split brain the primary retries periodically, because an operator may have discarded
+        the other side's data in the meantime. The secondary does not retry until an operator acts.
         """
         if not is_there(self.split):
             return not self.notes().get("isolated")
@@ -85,7 +88,7 @@ class DrbdSide:
         return True
 
     def end_isolation(self) -> None:
-        """End the isolation if it has expired, as the built-in engine does."""
+        """End this side's isolation from its peer once it has expired, like the built-in engine."""
         notes = self.notes()
         if notes.get("isolated") and time.time() > notes.get("isolated_until", 0.0):
             self.note(isolated=False)
@@ -97,7 +100,7 @@ class DrbdSide:
         return parse_progress(_kernel_says(), int(self.notes()["plan"]["port"]))
 
     def begun(self) -> str:
-        """Return the id that this side gave itself for its first start, or ""."""
+        """Return the generation ID that this side created for its first start, or "" if none."""
         try:
             return self._begun().read_text().strip()
         except OSError:
@@ -129,14 +132,15 @@ class DrbdSide:
     # -- its commands ----------------------------------------------------------------------------
 
     async def admin(self, *words: str) -> str:
-        """Run one drbdadm command: ("primary",), ("connect", "--discard-my-data"), …"""
+        """Run one drbdadm command, such as `primary`, for this mirror, and return its output."""
         return await self._run("drbdadm", *words, self.name)
 
     async def part(self) -> None:
         """Disconnect without the agreement of the other side.
 
         After a graceful disconnect DRBD would mark the secondary as outdated, and refuse to promote
-        it. But the record, not DRBD, decides which side is current.
+        it. That is unwanted, because the mirror's record in the store decides which side is
+        current.
         """
         await self.admin("disconnect", "--force")
 
@@ -170,7 +174,7 @@ class DrbdSide:
         await self._up(plan, key, version, "")
 
     async def adopt(self, plan: MirrorPlan, key: Path | None, generation: str) -> None:
-        """Give existing data an ID before the first connection, so that it is never overwritten."""
+        """Give existing data a generation ID before DRBD connects, so it is never overwritten."""
         version = await self._version()
         if (found := await self.state()) is not None:
             await self.down(found)
@@ -202,7 +206,7 @@ class DrbdSide:
             self.note(secret_pending=False)
 
     async def begin(self, generation: str, key: Path | None) -> None:
-        """Set a new id and mark the data as consistent, before the very first start.
+        """Set a new generation ID and mark the data as consistent, before the mirror's first start.
 
         This is only for metadata that was just created, so no data can be lost.
         """
@@ -307,7 +311,10 @@ class _Backing:
 
 
 def _backing(path: str, size: int) -> _Backing:
-    """Return a device as it is, or a loop device for a file. Create the file if necessary."""
+    """Return a block device for `path`: the path itself, or a loop device if it is a file.
+
+    A missing file is created.
+    """
     try:
         if Path(path).is_block_device():
             return _Backing(os.path.realpath(path), -1)
@@ -329,8 +336,8 @@ def _backing(path: str, size: int) -> _Backing:
 def _refuse_lost_data(plan: MirrorPlan) -> None:
     """Raise `HostError` if the data of an existing mirror is missing.
 
-    Zeros in its place would be served as the data that the metadata describes. A file created in
-    /dev would only be in memory.
+    A new, empty file must not replace it, because its zeros would be served as valid data. Besides,
+    a file created in /dev would exist only in memory.
     """
     data, metadata = plan.data, _metadata(plan)
     for path in (data, metadata):
@@ -346,9 +353,9 @@ def _refuse_lost_data(plan: MirrorPlan) -> None:
 def refuse_other_engine(plan: MirrorPlan) -> None:
     """Raise `HostError` if this mirror has metadata only from the other engine.
 
-    The configured engine would treat the disk as new, and let the other side be copied over it. A
-    metadata device is the same for both engines, and neither overwrites metadata that it cannot
-    read.
+    The configured engine would treat the disk as new, and let the peer's data overwrite it. A
+    dedicated metadata device needs no such check: both engines use the same device, and neither
+    overwrites metadata that it cannot read.
     """
     files = {"own": plan.metadata, "drbd": _metadata(plan)}
     other = "own" if plan.engine == "drbd" else "drbd"
@@ -375,9 +382,10 @@ def _is_blank(node: str) -> bool:
 def _set_generation(
     plan: MirrorPlan, meta: str, version: tuple[int, int], generation: str
 ) -> tuple[str, ...]:
-    """Return the command that sets the ids, and the flags "consistent" and "was up to date".
+    """Return the command that writes generation IDs into DRBD's metadata.
 
-    Version 9 keeps them for each peer.
+    It also sets the flags "consistent" and "was up to date". DRBD 9 stores these values for each
+    peer.
     """
     nine = version >= (9, 0)
     where = (str(plan.port), "v09" if nine else "v08", meta, "flex-external")
@@ -393,8 +401,8 @@ def _metadata(plan: MirrorPlan) -> str:
 def _secret(key: Path | None, plan: MirrorPlan) -> str:
     """Return the secret that both ends of DRBD share.
 
-    It is derived from the oldest valid key of the cluster, which both sides have while keys are
-    replaced. It changes when a server drops that key.
+    It is derived from the oldest valid cluster key, because both servers have that key during a key
+    rotation. The secret changes when a server drops that key.
     """
     try:
         if key is None:

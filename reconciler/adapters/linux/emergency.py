@@ -1,4 +1,4 @@
-"""Builds the kill list: what the heartbeat daemon's dead-man switch must end on this server.
+"""Builds the kill list: the processes and addresses that the dead-man switch must remove.
 
 The agent rebuilds it whenever it may have changed.
 """
@@ -21,10 +21,10 @@ from reconciler.runner import record as records
 async def kill_list(
     host: LinuxHost, terms_of: Callable[[str], Mapping[str, Any]]
 ) -> list[KillEntry]:
-    """Return an entry for each runner's workload, each started unit, and each of our addresses.
+    """Return the kill list: an entry for each workload, started unit and floating address.
 
-    `terms_of` returns the terms of a resource: its `group`, what happens when the store is lost
-    (`policy`), and whether it may be frozen (`freeze`).
+    `terms_of` returns the settings of a resource that are added to its entries. They are its
+    `group`, its `policy` for a loss of the store, and whether it may be frozen (`freeze`).
     """
     entries: list[KillEntry] = []
     recorded = host.runners.recorded()
@@ -65,7 +65,10 @@ class AddressProber:
         self._network = host.network
 
     async def probe(self, addresses: Sequence[str]) -> Mapping[str, str]:
-        """Return the MAC by address. Addresses outside our networks are not probed."""
+        """Return the MAC address that answers for each IP address.
+
+        Addresses outside this server's networks are not probed.
+        """
         answers = await asyncio.gather(*(self._one(address) for address in addresses))
         return {a: mac for a, mac in zip(addresses, answers, strict=True) if mac is not None}
 

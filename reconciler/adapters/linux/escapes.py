@@ -1,6 +1,7 @@
 """Finds processes that have left their runner's cgroup, as `su` and `systemd-run --scope` do.
 
-A stop reaches them, because they remain descendants of the runner. A cgroup's freezer does not.
+A stop still terminates such processes, because they remain descendants of the runner. Freezing the
+cgroup does not affect them.
 """
 
 import asyncio
@@ -28,7 +29,7 @@ class Escapes:
         self._due = 0.0
 
     async def of(self, records: Sequence[Record]) -> Mapping[str, list[FoundProcess]]:
-        """Return the latest result, by resource."""
+        """Return the processes that the last scan found outside their cgroup, by resource."""
         now = time.monotonic()
         if self._records is None:  # the previous agent's entries must not drop off the list
             self._found = await asyncio.to_thread(escaped, records)

@@ -23,7 +23,10 @@ class DataInspector:
         self._pending: dict[str, asyncio.Future[ExistingData]] = {}
 
     async def __call__(self, resource: Resource) -> ExistingData | None:
-        """Return what was found; None if the resource mounts nothing, or the disk is too slow."""
+        """Return the existing data that the resource would hide or overwrite on this server.
+
+        Return None if the resource mounts nothing, or if the disk answers too slowly.
+        """
         self._pending = {name: one for name, one in self._pending.items() if not one.done()}
         name, uses = resource.metadata.name, resource.spec.uses()
         if name in self._pending or not any(use.is_mount_point for use in uses):
@@ -60,7 +63,7 @@ def inspect(resource: Resource, server: str) -> ExistingData:
 def _entries(directory: str) -> tuple[str, ...]:
     """Return some names in a directory, unless it is a mount point.
 
-    An existing mount is never covered, and reading it may hang.
+    Mount points are skipped because the cluster never mounts over them, and reading one may hang.
     """
     with suppress(OSError):
         if mount_table.at(directory) is None:

@@ -27,7 +27,7 @@ async def before_mount(device: str, kind: str, *, full: bool, timeout_s: float) 
 async def after_failure(device: str, kind: str, timeout_s: float) -> bool:
     """Check a file system after a failed mount. Raises `HostError`.
 
-    Return False if there is no check for this kind.
+    Return False if there is no check program for this type of file system.
     """
     command = _AFTER.get(kind)
     if command is None:
@@ -37,7 +37,7 @@ async def after_failure(device: str, kind: str, timeout_s: float) -> bool:
 
 
 async def _refuse_other_content(checker: str, device: str) -> None:
-    """Raise `HostError` if the disk holds something that this program does not check.
+    """Raise `HostError` if the disk holds something that the program `checker` is not made for.
 
     The program could find a backup superblock of an earlier file system, and restore that one.
     """

@@ -1,4 +1,4 @@
-"""Finds the processes and cgroups behind the names of a `Footprint`."""
+"""Finds the running processes and cgroups that a resource's `Footprint` describes."""
 
 import os
 import stat
@@ -58,7 +58,7 @@ async def container_pid(program: str, name: str) -> int | None:
 
 
 async def stop_container(program: str, name: str, grace_s: float) -> bool:
-    """Ask the engine to stop a container. Return whether that took all of `grace_s`."""
+    """Stop a container through its engine. Return whether that took all of `grace_s` seconds."""
     seconds, began = max(1, round(grace_s)), time.monotonic()
     patience.extend(seconds + 2 * TIMEOUT_S)
     with suppress(HostError):  # the caller ends the processes that are left

@@ -37,7 +37,7 @@ def ethertype(address: str) -> int:
 def probe_frame(mac: bytes, address: str) -> bytes:
     """Return a frame that asks who uses the address.
 
-    It has no sender address, so no neighbour learns one.
+    The frame has no sender IP address, so it changes no neighbour's ARP or NDP cache.
     """
     parsed = ipaddress.ip_address(address)
     if isinstance(parsed, IPv4Address):
@@ -50,8 +50,8 @@ def probe_frame(mac: bytes, address: str) -> bytes:
 def announcement_frames(mac: bytes, address: str) -> tuple[bytes, ...]:
     """Return the frames that announce an address.
 
-    IPv4 needs both forms, because some systems only listen to requests and others only to replies.
-    Of the replies, Linux and others accept only those whose target is their sender.
+    For IPv4 these are an ARP request and an ARP reply, because some systems accept only one of the
+    two. The reply's target equals its sender, because Linux and other systems ignore it otherwise.
     """
     parsed = ipaddress.ip_address(address)
     if isinstance(parsed, IPv4Address):
@@ -67,8 +67,8 @@ def announcement_frames(mac: bytes, address: str) -> tuple[bytes, ...]:
 def user_of(frame: bytes, address: str) -> bytes | None:
     """Return the MAC of the sender if the frame shows that it uses the address, else None.
 
-    A probe of another server (sender address 0.0.0.0) shows no use, because two servers may check
-    at once.
+    A probe from another server (sender address 0.0.0.0) does not count as use, because two servers
+    may probe for the same address at once.
     """
     parsed = ipaddress.ip_address(address)
     if isinstance(parsed, IPv4Address):

@@ -1,4 +1,4 @@
-"""Measures this server: durable writes, boot time, interfaces. The agent creates one."""
+"""Collects facts about this server, such as its disk latency, boot time and interfaces."""
 
 import asyncio
 import ipaddress
@@ -27,8 +27,9 @@ _NVME_HOST = Path("/etc/nvme/hostid")
 class LinuxGauges:
     """Takes this server's measurements, such as its disk latency and boot time.
 
-    `boot_id_file` is written at the first start of an agent after power-on. `realtime` and
-    `watchdog_least_s` return what the heartbeat daemon found out.
+    `boot_id_file` is written at the first start of an agent after power-on. The functions
+    `realtime` and `watchdog_least_s` return two values from the heartbeat daemon: whether it has
+    real-time priority, and the watchdog's shortest timeout.
     """
 
     def __init__(

@@ -10,9 +10,13 @@ from reconciler.ports.volumes import HiddenMount
 
 
 def of(disk: str) -> tuple[HiddenMount, ...]:
-    """Return the copies in other namespaces, or else the users of a lazily detached mount.
+    """Return the mounts of a disk that the agent's own mount table does not show.
 
-    An exclusive open would be a proof, but it could make a concurrent start fail. Raises `OSError`.
+    These are its mounts in other namespaces. If there are none, they are the processes that still
+    use a lazily unmounted file system. Raises `OSError`.
+
+    Opening the disk exclusively would be a more certain test, but could make a concurrent start
+    fail.
     """
     try:
         is_device = stat.S_ISBLK(Path(disk).stat().st_mode)
@@ -33,5 +37,8 @@ def of(disk: str) -> tuple[HiddenMount, ...]:
 
 
 def _has_superblock(node: str) -> bool:
-    """Check for a live superblock first, to avoid scanning all processes on a clean standby."""
+    """Return whether the kernel has an ext4 or XFS file system open on this device.
+
+    This quick check avoids a scan of all processes on a standby that has nothing mounted.
+    """
     return any(Path("/sys/fs", kind, Path(node).name).exists() for kind in ("ext4", "xfs"))

@@ -23,7 +23,7 @@ _CONTROL = 3
 
 
 class Gone(HostError):
-    """The supervisor closed the connection."""
+    """Raised when a process supervisor has closed its connection to the agent."""
 
 
 class Line:
@@ -81,7 +81,7 @@ class Line:
             raise Gone(f"the runner is not understood: {error}") from error
 
     async def hand_over(self, job: dict[str, Any]) -> None:
-        """Give a new supervisor its job. If it does not become ready, close the connection."""
+        """Send a new supervisor its job. Close the connection if it does not report ready."""
         try:
             await self.send({"job": job})
             ready = checked(await self.receive())
@@ -129,12 +129,12 @@ class ForkServer:
         return Line(ours)
 
     def replace(self, generation: int) -> None:
-        """Kill this fork server, which is dead or hangs, unless it was already replaced."""
+        """Kill a dead or hanging fork server, unless that `generation` was already replaced."""
         if generation == self.generation:
             self.close()
 
     def close(self) -> None:
-        """Kill the process. It has nothing to clean up, and may hang."""
+        """Kill the fork server. A graceful stop is avoided: it could hang and is not needed."""
         control, self._control = self._control, None
         pid, self._pid = self._pid, None
         if control is not None:
@@ -196,7 +196,7 @@ class ForkServer:
 
 
 def checked(answer: dict[str, Any]) -> dict[str, Any]:
-    """Return the answer. If it is a refusal, raise `HostError`."""
+    """Return a supervisor's answer unchanged, or raise `HostError` if it reports an error."""
     if "error" in answer:
         raise HostError(str(answer["error"]))
     return answer
@@ -238,6 +238,6 @@ async def dead(pid: int) -> None:
 
 
 def settle(waiter: asyncio.Future[None]) -> None:
-    """Set the result of a waiter unless it has one."""
+    """Resolve the future `waiter`, unless it is already done."""
     if not waiter.done():
         waiter.set_result(None)

@@ -25,11 +25,14 @@ from reconciler.adapters.linux.volumes import LinuxVolumes
 
 
 class LinuxHost:
-    """Use it as `async with LinuxHost(run_directory) as host:`. On exit, everything keeps running.
+    """Gives the agent access to this server's processes, network, disks and services.
 
-    Without a `state_directory` all files are below the run directory. `cluster_key` and `boot` are
-    only for mirrors; `pki` is for mirrors, virtual machines and reservation keys. `probes` run the
-    checks that may hang, and resource agents.
+    Use it as `async with LinuxHost(run_directory) as host:`. Workloads keep running when that block
+    ends.
+
+    Without a `state_directory`, all files are below the run directory. `cluster_key` and `boot` are
+    needed only for mirrors. `pki` is needed for mirrors, virtual machines and reservation keys.
+    `probes` runs resource agents and the checks that may hang.
     """
 
     def __init__(

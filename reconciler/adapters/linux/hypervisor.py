@@ -10,7 +10,7 @@ _WORDS = ("qemu", "kvm", "vmware", "xen", "virtual", "openstack")
 
 
 def hypervisor(dmi: Path = _DMI, cpu: Path = _CPU) -> str:
-    """Return the vendor that the firmware of a virtual machine names, or "" if none is found."""
+    """Return the hypervisor's vendor as the firmware reports it, or "" if none is found."""
     vendor = _start_of(dmi / "sys_vendor")
     names = f"{vendor} {_start_of(dmi / 'product_name')}".lower()
     is_guest = "hypervisor" in _start_of(cpu).split() or any(word in names for word in _WORDS)

@@ -51,9 +51,9 @@ class LinuxInventory:
         return self._read(sample)[0]
 
     async def _with_others(self, question: str) -> StartCheck | None:
-        """Batch this check with all concurrent ones, because each request costs a fork.
+        """Run a prerequisite check in one batch with concurrent checks, and return its result.
 
-        Return None if the check has to be run alone.
+        Batching saves a fork for each check. Return None if the check has to be run separately.
         """
         if self._batch is None or sum(map(len, self._batch[0])) + len(question) > BATCH_CHARACTERS:
             questions: list[str] = []

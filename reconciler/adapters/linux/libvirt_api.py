@@ -1,7 +1,8 @@
 """Binds the functions of libvirt's C library that `domains` needs.
 
-Every call blocks until the daemon has answered, so it belongs into a thread. The library is loaded
-at the first connection: most servers do not have it. libvirt never changes its binary interface.
+Every call blocks until libvirt's daemon has answered, so it must run in a thread. The library is
+loaded only at the first connection, because most servers do not have it. Binding it directly is
+safe because libvirt never changes its binary interface.
 """
 
 import ctypes
@@ -76,7 +77,7 @@ def _call(name: str, *arguments: object) -> Any:
 
 
 class Listener:
-    """Receives libvirt's events. It must outlive its connections.
+    """Receives libvirt's events. Keep this object for as long as its connections exist.
 
     It calls `tell` in libvirt's thread with the name of a domain that has changed, or with None
     when a connection is lost.
@@ -128,7 +129,7 @@ class Domain:
         weakref.finalize(self, _library().virDomainFree, handle).atexit = False
 
     def state(self) -> tuple[int, int]:
-        """Return libvirt's numbers of the state and of its reason."""
+        """Return libvirt's numeric codes for the domain's state and for its reason."""
         state, reason = c_int(), c_int()
         _call("virDomainGetState", self._handle, byref(state), byref(reason), 0)
         return state.value, reason.value
@@ -142,7 +143,7 @@ class Domain:
         return bool(answer.value)
 
     def xml(self) -> bytes:
-        """Return the definition for its next start, without passwords."""
+        """Return the domain's XML definition for its next start, without passwords."""
         text = c_void_p(_call("virDomainGetXMLDesc", self._handle, _XML_INACTIVE))
         try:
             return ctypes.string_at(text)
@@ -159,7 +160,10 @@ class Domain:
         _call("virDomainShutdown", self._handle)
 
     def ping(self) -> None:
-        """Ask the guest agent for the time. A raw ping would mark the domain as tainted."""
+        """Check that the guest agent responds, by asking it for the time.
+
+        A raw ping command would make libvirt mark the domain as tainted.
+        """
         _call("virDomainGetTime", self._handle, byref(c_longlong()), byref(c_uint()), 0)
 
     def limit_migration(self, downtime_ms: int, mib_a_second: int) -> None:

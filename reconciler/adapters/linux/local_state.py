@@ -1,10 +1,11 @@
 """Saves this server's state in files (`ports.local_state.LocalState`). The agent creates one.
 
-Epochs that were given up survive a reboot. Started groups do not: their files are in /run, and
-their processes end with the boot as well.
+The ownership epochs that this server has released are kept across a reboot. The list of started
+groups is not: it is in /run, because a reboot ends their processes as well.
 
-A full or read-only state directory must not tie a group to this server, so epochs and the store's
-revision then go to /run. That is enough: an ownership names one boot, and no other boot uses it.
+A full or read-only state directory must not prevent a group from moving away. In that case the
+epochs and the store's revision are written to /run instead. That is enough, because an ownership is
+valid for only one boot of a server.
 """
 
 import json
@@ -31,9 +32,9 @@ class FileLocalState:
         self._latest_store_path = run_directory / "latest-store.json"
 
     def dropped_epochs(self) -> Mapping[str, int]:
-        """Return the epochs that were given up. Raises `ValueError` for an unreadable file.
+        """Return the highest ownership epoch that this server has released, by group.
 
-        Otherwise it would look as if nothing had been given up.
+        Raises `ValueError` for an unreadable file, which must not look as if nothing was released.
         """
         found = self._durable_epochs()
         for marker in self._dropped_markers.iterdir() if is_there(self._dropped_markers) else ():
@@ -63,7 +64,7 @@ class FileLocalState:
     def known_store(self) -> KnownStore | None:
         """Return the saved identity and revision of the store.
 
-        Raises `ValueError` for an unreadable file, which must not count as no known store.
+        Raises `ValueError` for an unreadable file, which must not be mistaken for a missing one.
         """
         saved, content = self._durable_store(), read_json(self._latest_store_path)
         if saved is None or content is None:
@@ -97,9 +98,9 @@ class FileLocalState:
                 write_json(self._latest_store_path, asdict(known))
 
     def machine_actions(self) -> tuple[PastAction, ...]:
-        """Return the saved machine actions.
+        """Return the saved history of actions on this machine, such as reboots.
 
-        Raises `ValueError` for an unreadable file, which must not count as none.
+        Raises `ValueError` for an unreadable file, which must not be mistaken for an empty history.
         """
         if not is_there(self._actions_path):
             return ()

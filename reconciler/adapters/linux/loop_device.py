@@ -1,6 +1,6 @@
-"""Loop devices over ioctl, with direct I/O.
+"""Manages loop devices with direct I/O, using ioctl calls.
 
-They detach themselves when their last user closes them.
+Each device detaches itself when its last user closes it.
 """
 
 import fcntl
@@ -23,11 +23,12 @@ with smaller sectors than its device cannot be mounted."""
 
 
 def attach(file: str, *, alone: bool = False, offset: int = 0, size: int = 0) -> tuple[str, int]:
-    """Attach a file, and return (device, open descriptor). Raises `OSError`.
+    """Attach a file to a loop device, and return the device's path and an open descriptor.
 
-    Close the descriptor once another user has opened the device. If there is none, the device
-    detaches itself then. With `alone`, the file is locked while the device exists, so that it gets
-    no second one. The device covers `size` bytes from `offset` on (0: up to the end).
+    Close the descriptor only after the device is mounted or opened elsewhere, or the device
+    detaches itself. With `alone`, the file stays locked while the device exists, which prevents a
+    second loop device for it. The device covers `size` bytes from `offset`; a `size` of 0 means the
+    rest of the file. Raises `OSError`.
     """
     backing = os.open(file, os.O_RDWR | os.O_CLOEXEC)
     try:
@@ -63,9 +64,9 @@ def attach(file: str, *, alone: bool = False, offset: int = 0, size: int = 0) ->
 
 
 def is_held(file: str) -> bool:
-    """Return whether a device that was attached `alone` uses the file. Raises `OSError`.
+    """Return whether a loop device has locked this file (see `alone` in `attach`).
 
-    A missing file is in use by none: no other server can find it either.
+    Return False for a missing file, because no other server can find it either. Raises `OSError`.
     """
     try:
         opened = os.open(file, os.O_RDONLY | os.O_CLOEXEC)
@@ -93,7 +94,7 @@ def bound_requests(device: str) -> None:
 def grow(device: str, file: str) -> int:
     """Let the device use the new size of its file, and return its size in bytes. Raises `OSError`.
 
-    Programs may keep using it.
+    Programs may keep using the device in the meantime.
     """
     Path(file).stat()  # makes the kernel ask the file's server for its size
     opened = os.open(device, os.O_RDONLY | os.O_CLOEXEC)

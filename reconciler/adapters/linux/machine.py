@@ -1,4 +1,4 @@
-"""This server's boot ID, and the ways to reset it or power it off. The agent creates one."""
+"""Provides this server's boot ID, and resets or powers off the server."""
 
 import asyncio
 import ctypes
@@ -27,11 +27,11 @@ def reboot(command: int) -> None:
 
 
 class LinuxMachine:
-    """The machine of this process.
+    """Identifies, resets and powers off the machine on which this process runs.
 
     `boot_id_file` is in /run, so it is lost at a reboot. Only the installed agent sets
-    `allow_reset`, so that nothing else, especially no test, can restart its machine. The other
-    arguments are the kernel interfaces for that, which tests replace.
+    `allow_reset`, so that no test or other program can restart the machine. The other arguments are
+    the kernel interfaces that a reset uses, which tests replace.
     """
 
     def __init__(
@@ -49,7 +49,10 @@ class LinuxMachine:
         self._boot_id = _read_or_create(boot_id_file)
 
     def boot_id(self) -> str:
-        """Return the random id of this boot. The kernel's own id is the same in every namespace."""
+        """Return a random ID for this boot.
+
+        The kernel's boot ID is not used, because it is the same in all namespaces of a machine.
+        """
         return self._boot_id
 
     def system_uuid(self) -> str:
@@ -63,9 +66,10 @@ class LinuxMachine:
         """Restart at once, without sync and without stopping anything (self-fencing).
 
         reboot(2) alone is not immediate. It disarms the watchdog, and then waits for every disk to
-        flush, for minutes if one hangs, while programs run on. The system request key does neither,
-        but it ignores namespaces. So it is used only where reboot(2) would restart the same
-        machine. Inside a PID namespace exactly that namespace ends. Raises `ResetRefused`.
+        flush while programs keep running. That can take minutes if a disk hangs. SysRq has neither
+        problem, but it ignores namespaces. So SysRq is used only where reboot(2) would restart the
+        whole machine too. Inside a PID namespace, only that namespace is terminated. Raises
+        `ResetRefused`.
         """
         self._check(reason)
         if self._is_whole_machine():
@@ -79,10 +83,10 @@ class LinuxMachine:
         self._reboot(_RB_POWER_OFF)
 
     async def crash(self, reason: str) -> None:
-        """Make the kernel panic. Raises `ResetRefused` if it ignores the system request key.
+        """Make the kernel panic through SysRq. Raises `ResetRefused` if the kernel ignores that.
 
-        It also raises inside a PID namespace, where the key would crash the host, unless there is a
-        stand-in for the key.
+        Inside a PID namespace SysRq would crash the host. So this raises there too, unless a
+        substitute for the SysRq file is configured.
         """
         self._check(reason)
         if not self._is_whole_machine() and not self._system_request.is_fifo():

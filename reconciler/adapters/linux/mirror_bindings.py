@@ -36,13 +36,15 @@ _HEAD = 8192
 
 @dataclass(frozen=True, slots=True)
 class Binding:
-    """The disk that `metadata` describes, last used as `data` by the mirror `name`.
+    """Records which disk a mirror's metadata belongs to.
 
-    `generation` is that of the complete data when `identity` was read; "" during a copy.
+    `metadata` is the path of the metadata. `data` is the path under which the mirror `name` last
+    used the disk. `generation` is the data's generation at the time when `identity` was read, or ""
+    during a resync. `retired` means that the disk has since been given other metadata.
 
-    `retired` means that the disk has since been given other metadata. The last two fields are for
-    DRBD, whose metadata cannot store them: `held` is a generation ID for existing data that DRBD
-    must not see yet, and `discard` is an operator's consent to overwrite that data.
+    The last two fields are for DRBD, whose metadata cannot store them. `held` is a generation ID
+    for existing data that DRBD must not see yet. `discard` is an operator's consent to overwrite
+    that data.
     """
 
     metadata: str
@@ -66,7 +68,7 @@ class Binding:
 
 
 def find(plan: MirrorPlan) -> Binding | None:
-    """Return the binding with the lineage of the plan's disk, or None. This changes nothing."""
+    """Return the binding that links the plan's disk to its metadata, or None. Changes nothing."""
     identity = identify(plan.data)
     for binding in _all(plan):
         if not binding.retired and is_used(binding) and _describes(binding, plan, identity):
@@ -79,7 +81,7 @@ def find(plan: MirrorPlan) -> Binding | None:
 
 
 def bind(plan: MirrorPlan) -> Binding:
-    """Return the binding to start an engine with. No engine may be using the disk."""
+    """Find or create the binding of the plan's disk to its metadata. The disk must be idle."""
     identity = identify(plan.data)
     binding = replace(find(plan) or _new(plan), name=plan.name, data=plan.data)
     is_absent = bool(binding.identity.medium) and not identity.medium
@@ -103,7 +105,8 @@ def bind(plan: MirrorPlan) -> Binding:
 def retire_unbound(in_use: Container[str]) -> None:
     """Retire the metadata of mirrors that were deleted under a version without bindings.
 
-    Nothing says which disk it describes, so a new mirror of the same name must not inherit it.
+    It is unknown which disk such metadata describes, so a new mirror of the same name must not use
+    it.
     """
     for file in Path(STATE_DIRECTORY).glob("*.mirror*"):
         path = str(file).removesuffix(".drbd")
@@ -117,9 +120,10 @@ def of_running(name: str, data: str, metadata: str) -> Binding:
 
 
 def refresh(binding: Binding, *, copied: bool = False) -> Binding | None:
-    """Record what the running engine has done to its disk. Return None if the disk was replaced.
+    """Update a binding to the current state of its running engine's disk, and return it.
 
-    `copied` means that the engine itself may have replaced the data since the last call.
+    Return None if the disk was replaced. `copied` means that the engine itself may have overwritten
+    the data since the last call.
     """
     identity, earlier = identify(binding.data), binding.identity
     if earlier.medium and not identity.continues(Identity(earlier.medium) if copied else earlier):
@@ -135,13 +139,16 @@ def refresh(binding: Binding, *, copied: bool = False) -> Binding | None:
 
 
 def seal(binding: Binding) -> None:
-    """Record the state of a disk whose engine has ended, to notice later changes by others."""
+    """Save a disk's fingerprint after its engine has stopped, to detect later changes by others."""
     if refresh(binding, copied=not binding.generation) is not None:
         replace_file(binding.seal, disk_identity.fingerprint(binding.data), durable=True)
 
 
 def discard_drbd(binding: Binding) -> None:
-    """Allow a full copy onto a detached DRBD side, since DRBD refuses unrelated generations."""
+    """Prepare a detached DRBD disk to be overwritten by a full resync.
+
+    Without this, DRBD would refuse to connect two disks with unrelated generation IDs.
+    """
     save(replace(binding, held="", discard=True))
     path = f"{binding.metadata}.drbd" if is_made(binding.metadata) else binding.metadata
     if _is_written(path):
@@ -158,14 +165,14 @@ def save(binding: Binding) -> None:
 
 
 def holds(path: str) -> str:
-    """Describe the data on a disk; "" if it is blank or missing."""
+    """Return a description of the data on a disk, or "" if the disk is blank or missing."""
     with suppress(FileNotFoundError), reading(path) as disk:
         return content.describe(disk)
     return ""
 
 
 def continue_scan(path: str, scan: BlankScan, seconds: float) -> None:
-    """Advance the scan by at least one step, and for about this long."""
+    """Continue the scan of a disk for data for about `seconds`, and by at least one step."""
     deadline = time.monotonic() + seconds
     with reading(path) as disk:
         scan.advance(disk, content.SCAN_BYTES)
@@ -271,7 +278,10 @@ def _file_of(metadata: str) -> Path:
 
 
 def is_used(binding: Binding) -> bool:
-    """Return whether the path has metadata, or a recorded decision instead of it."""
+    """Return whether a binding is in use.
+
+    It is if its metadata was written, or if it records a decision to hold or discard the data.
+    """
     files = (binding.metadata, f"{binding.metadata}.drbd")
     return bool(binding.held) or binding.discard or any(map(_is_written, files))
 

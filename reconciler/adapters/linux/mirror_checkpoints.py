@@ -1,9 +1,9 @@
 """Detects that a mirror's metadata was reset to an older state, as by a snapshot of its server.
 
-Data and metadata still agree after such a rollback, so no engine can notice it. A counter beside
-the metadata, the *checkpoint*, increases while the disk is written, and `loops.mirror_checkpoints`
-copies it to the store. It is made durable here first, so only a rollback can make it lower than the
-store's.
+Data and metadata still agree after such a rollback, so no engine can notice it. Therefore a counter
+beside the metadata, the *checkpoint*, increases while the disk is written.
+`loops.mirror_checkpoints` copies the counter to the store. The counter is flushed to the local disk
+first, so only a rollback can make it lower than the copy in the store.
 
 Every function blocks on disk I/O, and raises `OSError`.
 """
@@ -27,9 +27,10 @@ _SECTORS_WRITTEN = 6
 
 @dataclass(frozen=True, slots=True)
 class Checkpoint:
-    """The write counter of one side.
+    """A counter that increases while the local disk of a mirror is written.
 
-    `id` survives renames; `writes` changes with each disk write.
+    `id` identifies the counter even if the mirror is renamed. `writes` is a value that changes with
+    each write to the disk.
     """
 
     id: str
@@ -51,7 +52,7 @@ def was_reset(binding: Binding, published: Mapping[str, int]) -> bool:
 
 
 def retire(binding: Binding) -> None:
-    """Give up the lineage of a side that was reset. No engine may be using the disk."""
+    """Stop using the metadata of a disk that was rolled back. No engine may be using the disk."""
     bindings.save(replace(binding, retired=True))
     binding.checkpoint.unlink()
 
@@ -59,7 +60,8 @@ def retire(binding: Binding) -> None:
 def advance(binding: Binding, published: Mapping[str, int]) -> Checkpoint:
     """Increment the counter if the disk was written, and return it.
 
-    It stays at most one ahead of the store, so a counter that was reset cannot catch up unseen.
+    The counter stays at most one above the value in the store. So a counter that was rolled back
+    cannot catch up before the rollback is noticed.
     """
     found = load(binding) or Checkpoint(secrets.token_hex(8), 0, "")
     writes = _writes(binding.data)

@@ -13,7 +13,7 @@ from reconciler.ports.mirrors import Decide, EngineView, MirrorPlan, Mirrors, St
 
 
 class LinuxMirrorEngines:
-    """Passes each call to the engine that the mirror has in this boot, whatever its spec says."""
+    """Forwards each call to the engine that the mirror uses in this boot, not that in its spec."""
 
     def __init__(
         self, run_directory: Path, cluster_key: Path | None, boot: str, pki: Path | None = None
@@ -37,7 +37,10 @@ class LinuxMirrorEngines:
         await wanted.ensure(plan)
 
     async def _check(self, plan: MirrorPlan) -> None:
-        """Look for the other engine's metadata once, so that no failover waits for that."""
+        """Check that the disk has no metadata of the other engine (built-in or DRBD).
+
+        The check is done only once, so that it does not delay a failover.
+        """
         if plan.shared or self._checked.get(plan.name) == plan:
             return
         try:

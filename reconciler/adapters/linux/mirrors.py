@@ -1,6 +1,6 @@
 """Controls built-in mirror engines (`ports.mirrors.Mirrors`): processes with Unix sockets.
 
-They outlive the agent. The next agent finds them by their sockets.
+The engines keep running when the agent exits. The next agent finds them by their sockets.
 """
 
 import asyncio
@@ -134,7 +134,10 @@ class LinuxMirrors:
         return child
 
     async def _until(self, name: str, child: "subprocess.Popen[bytes] | None") -> None:
-        """Wait until the engine responds or, if no child is given, until no engine responds."""
+        """Wait until the newly started engine process `child` responds.
+
+        If `child` is None, wait until the mirror's engine no longer responds.
+        """
         gone = child is None
         try:
             async with awake_timeout(START_TIMEOUT_S):
@@ -197,7 +200,8 @@ class LinuxMirrors:
     async def _until_let_go(self, name: str) -> None:
         """Wait until the engine has released its metadata.
 
-        Its socket closes first. A process that hangs on its disk may stay alive, and write later.
+        A closed socket does not prove that. An engine that hangs on its disk may stay alive after
+        closing the socket, and write later.
         """
         settings = _read(self._root / name / "settings.json")
         if settings is None:
@@ -217,9 +221,9 @@ class LinuxMirrors:
             await self._call(name, {"do": "abort", "reason": reason})
 
     async def attend(self, name: str, decide: Decide) -> None:
-        """Answer the engine's questions, each in its own task.
+        """Answer the requests that a mirror's engine sends to the agent, each in its own task.
 
-        While one waits for the store, a newer question may come and replace it.
+        While one request waits for the store, a newer request may arrive and replace it.
         """
         asked: asyncio.Task[None] | None = None
         with suppress(_Gone):
@@ -272,7 +276,7 @@ class LinuxMirrors:
 
 
 class _Gone(HostError):
-    """No engine listens on the socket."""
+    """Raised when no mirror engine listens on the socket."""
 
     def __init__(self) -> None:
         super().__init__("its engine does not run")
@@ -295,10 +299,10 @@ def _differ_in_size_only(old: str | None, new: str) -> bool:
 
 
 def _is_locked(path: str) -> bool:
-    """Return whether an engine holds this metadata, which it locks for as long as it lives.
+    """Return whether a running engine has locked this metadata.
 
-    If none does, this flushes what a killed engine left in this server's cache. On a shared disk it
-    must not be written after the next server's data.
+    If it is not locked, this also flushes any writes that a killed engine left in this server's
+    cache. On a shared disk, those writes must not land after the next server's writes.
     """
     try:
         fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)

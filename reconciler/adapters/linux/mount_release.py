@@ -27,7 +27,10 @@ def command(**request: object) -> list[str]:
 
 
 async def release(timeout_s: float, **request: object) -> str:
-    """Return the processes that had to be ended, or "". Raises `HostError`."""
+    """Release a file system from other mount namespaces, using a child process.
+
+    Return a description of the processes that had to be terminated, or "". Raises `HostError`.
+    """
     code, output = await run(command(**request), timeout_s, _ENVIRONMENT, limit=OUTPUT_LIMIT)
     if code:
         raise HostError((output.splitlines() or [f"the release failed with code {code}"])[-1])

@@ -32,7 +32,7 @@ class Line:
 
 
 def lines() -> list[Line]:
-    """Return the lines in the order of mounting, as far as the kernel tells. Raises `OSError`."""
+    """Return the mount table's entries, in mount order if the kernel keeps it. Raises `OSError`."""
     return [_parsed(text) for text in Path(TABLE).read_text().splitlines()]
 
 
@@ -73,7 +73,7 @@ def under_way(directory: str) -> bool:
 
 
 class Watch:
-    """Notices changes of the table. The table is opened at the first wait."""
+    """Waits for changes of the mount table, which it opens at the first wait."""
 
     def __init__(self) -> None:
         self._waiters: set[asyncio.Future[None]] = set()
@@ -142,9 +142,9 @@ def _plain(text: str) -> str:
 def users(directory: str) -> Iterator[int]:
     """Yield the processes that use a file or directory below `directory`, except this one.
 
-    They may have it as working directory, root or program, or have it open or mapped, which needs
-    no descriptor. A process of another mount namespace (a container) may have another disk at this
-    path, so its device is compared too.
+    Use means having it as working directory, root or executable, having it open, or having it
+    mapped into memory. A process in another mount namespace, such as a container, may have another
+    disk at the same path. So the device is compared too.
     """
     below = os.path.normpath(directory) + "/"
     space = _space("self")

@@ -13,7 +13,10 @@ from reconciler.adapters.linux.mount_table import users
 
 
 def end_users(directory: str, grace_s: float) -> None:
-    """Send SIGTERM to the users, then SIGKILL to those that remain after the grace period."""
+    """Terminate the processes that use a directory.
+
+    They get SIGTERM first. Those that remain after `grace_s` seconds get SIGKILL.
+    """
     agent = {os.getppid()}
     for number in (signal.SIGTERM, signal.SIGKILL):
         for pid in set(users(directory)) - agent:

@@ -35,7 +35,10 @@ class LinuxNames:
 
 
 async def _with_any(servers: NameServers, work: "Callable[[NameServer], Awaitable[_T]]") -> _T:
-    """Use the first name server that succeeds. One that refuses or hangs is tried only once."""
+    """Run `work` with each name server in turn, and return the first successful result.
+
+    A server that refuses or hangs is tried only once.
+    """
     # Importing dnspython takes longer than the agent may delay its response to a challenge.
     module = await asyncio.to_thread(importlib.import_module, f"{__package__}.dns_update")
     failures: dict[str, str] = {}

@@ -48,7 +48,8 @@ DUMP_TRIES = 5
 class KernelAddress:
     """One address as the kernel lists it.
 
-    `protocol` is the program that added it (`MARK`: we did).
+    `protocol` identifies the program that added the address. It is `MARK` for the cluster's
+    addresses.
     """
 
     address: str
@@ -103,11 +104,11 @@ class RouteSocket:
         return tuple(_parse_link(payload) for kind, payload in answers if kind == NEWLINK)
 
     def add(self, address: str, prefix: int, index: int) -> None:
-        """Add or refresh an address with our mark."""
+        """Add or refresh an IP address on an interface, and tag it as the cluster's with `MARK`."""
         self._command(*add_request(address, prefix, index))
 
     def remove(self, address: str, prefix: int, index: int) -> None:
-        """Remove an address. It may be missing already, as may its link."""
+        """Remove an IP address. It is no error if the address or its interface is already gone."""
         try:
             self._command(*remove_request(address, prefix, index))
         except OSError as error:
@@ -149,9 +150,10 @@ class LinkStates:
         self._carries: dict[tuple[int, int], bool] = {}  # by family: a bridge also reports ports
 
     def back(self, notices: bytes) -> set[int]:
-        """Return the indexes of links that carry traffic now, but did not before or were unknown.
+        """Process the kernel's link notifications, and return the indexes of links that came up.
 
-        The bridge or bond that such a link belongs to is included.
+        A link came up if it carries traffic now, and was down or unknown before. The bridge or bond
+        that such a link belongs to is included.
         """
         found: set[int] = set()
         for kind, _, _, payload in _messages(notices):

@@ -1,7 +1,8 @@
 """Addresses and neighbours of this server (`ports.host.Network`), with rtnetlink and raw frames.
 
 All requests to the kernel run in one thread, one after the other. Other programs may hold the
-routing lock for a long time, and a request that was given up must not overtake a later one.
+kernel's routing lock for a long time. The single thread ensures that a request that has timed out
+cannot take effect after a later one.
 """
 
 import asyncio
@@ -37,10 +38,10 @@ LOOPBACK = "lo"
 
 
 class LinuxNetwork:
-    """The network of one agent.
+    """Adds, removes and announces the floating IP addresses of this server.
 
-    `<run directory>/addresses` records who added an address at which epoch, so that the next agent
-    knows it too.
+    `<run directory>/addresses` records which resource added each address and at which epoch, so
+    that a restarted agent knows it too.
     """
 
     def __init__(self, run_directory: Path) -> None:
@@ -62,7 +63,7 @@ class LinuxNetwork:
         self._away: dict[asyncio.Future[None], str] = {}  # waiters in `back`, and their interfaces
 
     def close(self) -> None:
-        """Close every socket. Addresses stay."""
+        """Close all sockets. The IP addresses remain on their interfaces."""
         self._is_closed = True
         if self._notices is not None:
             with suppress(RuntimeError):  # the loop may be closed already
@@ -81,7 +82,10 @@ class LinuxNetwork:
         return await _answer(asyncio.shield(asyncio.wrap_future(listing)))
 
     async def followed_addresses(self) -> tuple[HeldAddress, ...]:
-        """Return `addresses` from a cache that is refreshed after each change, for pollers."""
+        """Return the same as `addresses`, but from a cache, for callers that poll often.
+
+        The cache is refreshed after each change.
+        """
         self._listen()
         if self._followed[0] != (changes := self._changes):
             self._followed = changes, await self.addresses()
@@ -168,7 +172,10 @@ class LinuxNetwork:
             del self._away[waiter]
 
     def heard_again(self) -> None:
-        """Wake the waiters of `back`: another server is reachable again, so clients may be too."""
+        """Wake the tasks that wait in `back` for the network to recover.
+
+        Call this when another server is reachable again, because clients may then be reachable too.
+        """
         _wake(self._away)
 
     def _listen(self) -> None:
@@ -199,7 +206,7 @@ class LinuxNetwork:
             _wake([waiter for waiter, interface in self._away.items() if interface in names])
 
     async def _subnet(self, address: str, interface: str | None) -> HeldAddress | None:
-        """Return the narrowest subnet with the address, ignoring floating addresses."""
+        """Return the narrowest local subnet containing `address`. Ignore floating addresses."""
         self._listen()
         known = self._subnets  # a notice during the listing replaces it, and so drops the result
         if (address, interface) in known and not self._has_notice():
@@ -351,7 +358,10 @@ async def _first_user(
     own: set[bytes],
     window_s: float,
 ) -> bytes | None:
-    """Send probes evenly over the first two thirds of the window, and listen until its end."""
+    """Probe for an IP address, and return the MAC of the first machine that uses it, or None.
+
+    Probes are spread over the first two thirds of `window_s`. Replies are awaited until its end.
+    """
     ask = frames.probe_frame(packets.getsockname()[4], address)
     begin = loop.time()
     sends = [

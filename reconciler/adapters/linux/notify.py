@@ -1,8 +1,8 @@
 """Reports the state of this process to systemd (`Type=notify`). Does nothing without systemd.
 
-The agent is *ready* once it has read its configuration and starts its loops, not at its first
-session. A session needs a quorum, so systemd would end a healthy agent that starts before the other
-servers do.
+The agent reports *ready* once it has read its configuration and starts its loops. It does not wait
+for its first session with the store, because that needs a quorum. Otherwise systemd would terminate
+a healthy agent that starts before the other servers do.
 """
 
 import os
@@ -22,9 +22,9 @@ def notify(*states: str) -> str | None:
 
 
 def keep_descriptor(name: str, descriptor: int) -> str | None:
-    """Let the service manager keep an open file during restarts (`FileDescriptorStoreMax=`).
+    """Ask systemd to keep a file open while the agent restarts (`FileDescriptorStoreMax=`).
 
-    Return the reason if it was not informed. Without systemd nobody keeps the file.
+    Return the reason if the request could not be sent. Without systemd, the file is not kept open.
     """
     return _send(("FDSTORE=1", f"FDNAME={name}"), (descriptor,))
 

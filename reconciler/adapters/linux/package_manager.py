@@ -1,7 +1,7 @@
-"""Determines whether a package manager stopped a service, and whether it is still running.
+"""Determines whether a package manager stopped a service, and whether its upgrade still runs.
 
 Package scripts stop a service with `systemctl`, as an administrator does. They do not start a
-disabled unit again, and the cluster's units are disabled, so the cluster has to.
+disabled unit again. The cluster's units are disabled, so the cluster has to restart them.
 """
 
 import asyncio
@@ -26,8 +26,8 @@ _FLOCK = struct.Struct("hhqqi4x")
 class PackageStops:
     """Remembers for the last stop of each unit whether a package manager was running then.
 
-    It is decided once: an administrator who stops a service and installs packages afterwards
-    expects it to stay stopped.
+    This is decided only once for each stop. An administrator who stops a service and installs
+    packages afterwards expects the service to stay stopped.
     """
 
     def __init__(self, root: Path) -> None:
@@ -52,7 +52,7 @@ class PackageStops:
         return found
 
     def was_running(self, units: Iterable[str]) -> bool:
-        """Return whether the last answer for any of these units was that its upgrade runs."""
+        """Return whether the last check found a running upgrade for any of these units."""
         return any(self._stops[u][1] is Upgrade.RUNNING for u in units if u in self._stops)
 
     def forget(self, unit: str) -> None:
@@ -62,8 +62,8 @@ class PackageStops:
     def _is_cause(self, unit: str, stopped_wall: float) -> bool:
         """Return whether a package manager caused the stop.
 
-        The `systemctl` process that waits for the stop shows that. If it has exited, the timing
-        decides.
+        If the `systemctl` process that requested the stop still runs, its ancestors show that.
+        Otherwise the answer is inferred from the package manager's activity since the stop.
         """
         processes = (self._root / "proc").glob("[0-9]*")
         callers = {_is_called_by_dpkg(process, unit) for process in processes} - {None}
@@ -88,7 +88,7 @@ class PackageStops:
 
 
 def _is_locked(path: Path) -> bool:
-    """Test the lock without taking it, which would make the package manager fail."""
+    """Return whether a package manager's lock is held. Taking it would make that program fail."""
     try:
         with path.open("rb") as file:
             asked = _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
@@ -98,7 +98,7 @@ def _is_locked(path: Path) -> bool:
 
 
 def _is_package_script(process: Path) -> bool:
-    """Recognize `dpkg-reconfigure` and the scripts that it runs, which hold no lock of dpkg."""
+    """Return whether a process is `dpkg-reconfigure` or its script, which hold no dpkg lock."""
     try:
         words = (process / "cmdline").read_bytes().split(b"\0")[:3]
         name = (process / "comm").read_bytes().rstrip(b"\n")
@@ -113,7 +113,10 @@ def _is_package_script(process: Path) -> bool:
 
 
 def _is_called_by_dpkg(process: Path, unit: str) -> bool | None:
-    """Return whether a package script runs this `systemctl stop`; None for any other process."""
+    """Return whether a package script started this process, a `systemctl stop` of the unit.
+
+    Return None if the process is not such a command.
+    """
     try:
         program, *words = (process / "cmdline").read_bytes().split(b"\0")
         if program.rpartition(b"/")[2] != b"systemctl" or b"stop" not in words:

@@ -1,4 +1,4 @@
-"""Finds out whether a TCP port of another server can be reached. Nothing is sent."""
+"""Finds out whether a TCP port of another server accepts connections. No data is sent."""
 
 import asyncio
 import socket
@@ -15,7 +15,10 @@ _RECEIVE_ERRORS = {
 
 
 async def port_state(address: str, port: int) -> PortState:
-    """Connect and close. Raises `OSError` if this server cannot make a socket."""
+    """Return the state of a remote TCP port, by opening a connection and closing it again.
+
+    Raises `OSError` if this server cannot create a socket.
+    """
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     with socket.socket(family) as probe:
         probe.setblocking(False)
@@ -31,7 +34,10 @@ async def port_state(address: str, port: int) -> PortState:
 
 
 def _got_icmp(probe: socket.socket) -> bool:
-    """Distinguish a firewall's `reject` from a closed port, which responds with a TCP reset."""
+    """Return whether the connection was refused by an ICMP error, as a firewall's `reject` sends.
+
+    A closed port responds with a TCP reset instead.
+    """
     try:
         probe.recvmsg(1, 512, socket.MSG_ERRQUEUE)
     except OSError:

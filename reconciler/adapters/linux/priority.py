@@ -1,8 +1,8 @@
 """Gives the agent real-time priority for as long as its CPU usage is low.
 
-The priority is meant for short responses. An agent that computes for long, as when hundreds of
-groups start, would starve what its own lease renewals need: etcd, and the threads of its store
-client.
+The priority lets the agent react quickly. But an agent that computes for long, as when hundreds of
+groups start, would take CPU time from etcd and from its own etcd client threads. Its lease renewals
+depend on both.
 """
 
 import os
@@ -21,7 +21,10 @@ CALM_SHARE = 0.2
 
 
 def raise_priority() -> str | None:
-    """Take a low real-time priority, which children do not inherit. Return why it is refused."""
+    """Give this process a low real-time priority, which its children do not inherit.
+
+    Return None on success, or the reason why the kernel refused.
+    """
     try:
         flags = os.SCHED_RR | os.SCHED_RESET_ON_FORK
         os.sched_setscheduler(0, flags, os.sched_param(REAL_TIME_PRIORITY))
@@ -37,7 +40,10 @@ def _lower_priority() -> None:
 
 
 async def bound_share(clock: Clock, used_s: Callable[[], float] = time.thread_time) -> None:
-    """Drop real-time priority whenever this thread is busy. Return at once if it has none."""
+    """Drop this thread's real-time priority whenever its CPU usage is high.
+
+    Return at once if the thread has no real-time priority.
+    """
     if os.sched_getscheduler(0) & ~os.SCHED_RESET_ON_FORK != os.SCHED_RR:
         return
     is_lowered = False

@@ -30,7 +30,10 @@ _CONTROL = 3
 
 
 class LinuxProbes:
-    """`ports.probes.Probes`. Call `close` when the agent ends, which also ends running probes."""
+    """Runs probes in a child process (`ports.probes.Probes`).
+
+    Call `close` when the agent exits. That also terminates the probes that are still running.
+    """
 
     def __init__(self) -> None:
         self._process: _Process | None = None
@@ -133,7 +136,7 @@ class _Process:
             _unreaped.add(pid)
 
     def kill(self) -> None:
-        """Kill the process. Each command's supervisor notices this, and ends its command."""
+        """Kill the probe process. The supervisors of its commands then terminate those commands."""
         self._reading.cancel()
         self._end()
 

@@ -38,7 +38,7 @@ _Table = dict[bytes, list[tuple[Path, list[bytes]]]]
 
 @dataclass(frozen=True, slots=True)
 class Outside:
-    """What a resource runs outside its runner's cgroup."""
+    """The processes and containers of a resource that run outside its runner's cgroup."""
 
     processes: tuple[FoundProcess, ...] = ()
     cgroups: tuple[str, ...] = ()
@@ -46,7 +46,11 @@ class Outside:
 
 
 class LinuxProcesses:
-    """Reads /proc in a thread: the arguments of a process that waits for a disk can block."""
+    """Finds and terminates processes on this server.
+
+    It reads /proc in a thread, because reading the command line of a process that waits for a disk
+    can block.
+    """
 
     def __init__(
         self,
@@ -64,7 +68,10 @@ class LinuxProcesses:
         self._tracked = {path.stem: _read(path) for path in json_files(self._directory)}
 
     async def outside(self, records: Sequence[Record]) -> list[tuple[str, Outside]]:
-        """Return what the kill list needs besides the cgroups of these runners, by resource."""
+        """Return, by resource, the processes and containers outside these runners' cgroups.
+
+        The kill list must include them in addition to the cgroups.
+        """
         escaped = await self._escapes.of(records)
         return [*self._tracked.items(), *((n, Outside(tuple(p))) for n, p in escaped.items())]
 
@@ -109,7 +116,10 @@ class LinuxProcesses:
         return was_killed
 
     def _own(self, resource: str, footprint: Footprint) -> Footprint:
-        """Omit the containers of other resources: groups with anti-affinity may share a name."""
+        """Return the footprint without the containers that belong to other resources.
+
+        Groups with anti-affinity may use the same container name.
+        """
         if not footprint.containers:
             return footprint
         taken = {one for outside in self._tracked.values() for one in outside.containers}
@@ -152,7 +162,11 @@ class LinuxProcesses:
         return [found for pid in pids if pid is not None and (found := identify(pid))]
 
     async def _container_pid(self, program: str, name: str) -> int | None:
-        """Return the container's PID. A cached live process is used even if the engine hangs."""
+        """Return the PID of a container's main process.
+
+        A cached PID is used while that process lives, so this works even if the container engine
+        hangs.
+        """
         self._seen = {key: one for key, one in self._seen.items() if identify(one.pid) == one}
         try:
             pid = await container_pid(program, name)
@@ -172,7 +186,10 @@ class LinuxProcesses:
         return await asyncio.to_thread(lambda: tuple(_running(command, listed))) if listed else ()
 
     async def _scan(self) -> _Table:
-        """Scan /proc once for all concurrent callers. No caller gets an older result."""
+        """Return the process table, scanning /proc once for all concurrent callers.
+
+        No caller gets a table that was read before its call.
+        """
         try:
             await asyncio.sleep(GATHER_S)
         finally:
@@ -202,7 +219,7 @@ def _read(path: Path) -> Outside:
 
 
 def identify(pid: int, cwd: str = "") -> FoundProcess | None:
-    """Return the process unless it has ended."""
+    """Return a description of the process with this PID, or None if it has exited."""
     fields = stat_fields(pid)
     is_alive = len(fields) > 19 and fields[0] not in "ZX"
     return FoundProcess(pid, int(fields[19]), cwd) if is_alive else None
@@ -250,7 +267,7 @@ def _user(entry: Path) -> tuple[str, ...]:
 
 
 def _interprets(entry: Path, name: bytes, first: bytes, script: Path) -> bool:
-    """Return whether the process runs the script. An editor has it as its argument, too."""
+    """Return whether the process executes the script, unlike an editor that only has it open."""
     if (entry / "comm").read_bytes().rstrip(b"\n") == name[:_COMM_BYTES]:
         return True
     if not script.is_file():

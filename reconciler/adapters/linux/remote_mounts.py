@@ -31,7 +31,8 @@ class LinuxRemoteMounts:
 
     `_asking` holds at most one query for each directory, so that hanging queries do not pile up.
 
-    `_leaving` keeps a mount until its copies are gone, so that a repeated stop recognizes them.
+    `_leaving` remembers a mount until it is gone from all other namespaces too, so that a repeated
+    stop can still find it there.
     """
 
     def __init__(self) -> None:
@@ -119,7 +120,7 @@ class LinuxRemoteMounts:
         return ""
 
     async def _unmount_gracefully(self, directory: str, limit_s: float) -> str:
-        """Return why the directory could not be unmounted with all its data written, or ""."""
+        """Unmount a directory with all its data flushed. Return "" on success, else the reason."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + limit_s
         grace = f"{limit_s * 0.15:.3f}"
@@ -149,7 +150,10 @@ class LinuxRemoteMounts:
         return ended[1] if ended[0] and self.mounted(directory) is not None else ""
 
     async def _step(self, command: Sequence[str], limit_s: float) -> tuple[int, str] | None:
-        """Run a command. At the deadline, kill it and return None without waiting for its end."""
+        """Run a command, and return its exit code and output.
+
+        After `limit_s` seconds, kill the command and return None without waiting for it to exit.
+        """
         running = self._begin(command)
         try:
             await asyncio.wait([running], timeout=limit_s)

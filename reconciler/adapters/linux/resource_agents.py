@@ -1,7 +1,7 @@
 """Runs the OCF resource agents of this server (`ports.resource_agents.ResourceAgents`).
 
-An agent is a program that gets everything in its environment and answers by its exit code. It runs
-unmodified, as under any other cluster manager.
+An OCF agent is a program that takes its parameters from environment variables and reports its
+result by its exit code. It runs unmodified, as under any other cluster manager.
 """
 
 import asyncio
@@ -90,9 +90,10 @@ class LinuxResourceAgents:
         self._waiting: dict[str, set[asyncio.Future[None]]] = {}
 
     def _placed_tools(self) -> Path:
-        """Return the directory with the tools that agents call. It is on no other PATH.
+        """Return the directory of the helper tools that OCF agents call.
 
-        Each cluster agent process writes them again, because its version may differ.
+        Only OCF agents have this directory on their PATH. The tools are rewritten after each
+        restart of the cluster's agent, because its version may have changed.
         """
         if not self._are_tools_placed:
             try:
@@ -127,7 +128,7 @@ class LinuxResourceAgents:
         return await asyncio.shield(known[1])
 
     async def describe(self, agent: str) -> AgentMetadata:
-        """Return the metadata of an agent that is installed; our copy of one does not count."""
+        """Return the metadata of an installed OCF agent. Saved copies of agents are not used."""
         self._program(agent, self._root)
         return await self.metadata(agent)
 
@@ -213,7 +214,7 @@ class LinuxResourceAgents:
             return Sample(None, str(error))
 
     def _root_for(self, agent: str) -> Path:
-        """Return the root of the installed agent, or that of our copy if it was removed."""
+        """Return the OCF root of the installed agent, or of its saved copy after an uninstall."""
         below = Path("resource.d", *agent.split(":"))
         is_gone = not (self._root / below).exists() and (self._copies / below).exists()
         return self._copies if is_gone else self._root
@@ -299,7 +300,10 @@ class LinuxResourceAgents:
 
 
 def _hint(path: Path) -> str:
-    """Suggest the most similar agent of the provider, or the package with the standard agents."""
+    """Return a hint for a missing OCF agent.
+
+    The hint names the provider's most similar agent, or the package with the standard agents.
+    """
     try:
         near = nearest(path.name, [each.name for each in path.parent.iterdir()])
     except OSError:

@@ -27,11 +27,14 @@ Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
 class _NotRunning(HostError):
-    """Nothing listens on the socket."""
+    """Raised when no routing daemon listens on the control socket."""
 
 
 class LinuxRouting:
-    """Opens a connection for each query, so that a daemon restart needs no special handling."""
+    """Queries the routing daemons BIRD and FRR.
+
+    Each query opens a new connection, so that a restart of a daemon needs no special handling.
+    """
 
     async def sessions(self, daemon: RoutingDaemon) -> tuple[str, ...]:
         if daemon.kind == "frr":
@@ -93,7 +96,7 @@ async def _closed(path: str) -> None:
 
 
 async def _bird_sessions(streams: Streams) -> dict[str, str]:
-    """Read the greeting, and return the kind of each working protocol by its name."""
+    """Return the type of each working BIRD protocol, by the protocol's name."""
     greeting = re.match(r"BIRD v?((\d+)\S*)", (await _bird_reply(streams[0]))[0])
     if greeting is None:
         raise ValueError("it is not BIRD")
@@ -109,7 +112,11 @@ async def _ask_bird(streams: Streams, command: str) -> list[str]:
 
 
 async def _bird_reply(reader: asyncio.StreamReader) -> list[str]:
-    """Return the lines of one reply. Each begins with a code or a space, the last with both."""
+    """Return the lines of one reply from BIRD.
+
+    Each line begins with a numeric code or a space. The last line begins with a code followed by a
+    space.
+    """
     lines = []
     while True:
         line = (await reader.readuntil(b"\n")).decode(errors="replace").rstrip("\n")
@@ -121,7 +128,7 @@ async def _bird_reply(reader: asyncio.StreamReader) -> list[str]:
 
 
 async def _frr_sessions(directory: str, route: str | None) -> tuple[str, ...]:
-    """Return the working sessions, or only those that get the route."""
+    """Return FRR's working sessions. With `route`, return only those that advertise it."""
     await _ask_frr(directory, "zebra", "show version")
     found: list[str] = []
     for ask in (_frr_bgp, _frr_ospf, _frr_rip):
@@ -161,14 +168,20 @@ async def _frr_ospf(directory: str, route: str | None) -> list[str]:
 
 
 async def _frr_rip(directory: str, route: str | None) -> list[str]:
-    """Check the route in RIP, which has no sessions and withdraws a route with the metric 16."""
+    """Return ["rip"] if FRR advertises `route` over RIP (any own route if None), otherwise [].
+
+    RIP has no sessions. It withdraws a route by giving it the metric 16.
+    """
     wanted = re.escape(route) if route else r"\S+"
     text = await _ask_frr(directory, "ripd", "show ip rip")
     return ["rip"] if re.search(rf"\) {wanted} +\S+ +(?!16 )\d+ self", text) else []
 
 
 async def _frr_json(directory: str, daemon: str, command: str) -> dict[str, Any]:
-    """Return the answer. A daemon that is not configured answers with a sentence or nothing."""
+    """Send a command to an FRR daemon, and return its parsed JSON answer.
+
+    A daemon that is not configured answers with plain text or nothing instead of JSON.
+    """
     try:
         return dict(json.loads(await _ask_frr(directory, daemon, command)))
     except ValueError:

@@ -1,6 +1,7 @@
 """Starts, adopts and stops the process supervisors of this server (`ports.host.Runners`).
 
-The state is on disk and in the kernel, never here, so a restarted agent finds the same runners.
+All state is kept in files and in the kernel, not in the agent's memory. So a restarted agent finds
+the same supervisors.
 """
 
 import asyncio
@@ -76,7 +77,7 @@ class LinuxRunners:
             raise HostError(f"the records of runners are not readable: {error}") from error
 
     def recorded(self) -> tuple[records.Record, ...]:
-        """Return the record of every workload. One that exited may have left processes behind."""
+        """Return the records of all workloads. Even an exited one may have left processes."""
         found = (self._read(name) for name in self._places())
         return tuple(r for r in found if r is not None)
 
@@ -140,7 +141,7 @@ class LinuxRunners:
             done.exception()  # the caller gets the exception, unless it gave up
 
     async def _settled(self, name: str) -> None:
-        """Return when no start with this name is under way. Each start ends by itself."""
+        """Wait until no start of this runner is in progress. A start never hangs forever."""
         while name in self._starting:
             await asyncio.wait({self._starting[name]})
 
@@ -166,7 +167,10 @@ class LinuxRunners:
             raise PermitExpired(f"permit for epoch {permit.epoch} ended while starting {name}")
 
     async def _ready(self, job: dict[str, Any]) -> Line:
-        """Return a new supervisor with the job. A fork server that dies first is replaced once."""
+        """Return a connection to a new supervisor that has accepted the job.
+
+        If the fork server dies first, it is replaced and this is tried once more.
+        """
         if (spare := self._spares.take(job["name"])) is not None:
             with suppress(Gone):
                 await spare.hand_over(job)
@@ -196,7 +200,8 @@ class LinuxRunners:
     async def _go(self, line: Line, permit: Permit) -> None:
         """Check the permit and send the `go` message, with nothing in between.
 
-        A supervisor that gets the message too late refuses it. Then the permit is checked again.
+        A supervisor refuses a `go` message that arrives too late. In that case the permit is
+        checked again.
         """
         for _ in range(GO_TRIES):
             permit.check()
@@ -321,7 +326,10 @@ class LinuxRunners:
         (self._root / record.name / records.RECORD).unlink(missing_ok=True)
 
     def _kill(self, record: records.Record) -> None:
-        """Kill everything, and wait until a live supervisor has recorded that. Runs in a thread."""
+        """Kill all processes of a workload. Runs in a thread.
+
+        If the supervisor is alive, wait until it has recorded that the workload has exited.
+        """
         deadline = time.monotonic() + tree.KILL_LIMIT_S
         while True:
             if record.cgroup:
@@ -342,7 +350,10 @@ class LinuxRunners:
             time.sleep(KILL_BACKOFF_S)
 
     def _read(self, name: str) -> records.Record | None:
-        """Return the record, cached until its file is replaced, since all are read every second."""
+        """Return a runner's record, or None if it has none.
+
+        The record is cached until its file is replaced, because all records are read every second.
+        """
         directory = f"{self._root}/{name}"
         try:
             file = os.stat(f"{directory}/{records.RECORD}")  # noqa: PTH116 - paths cost more

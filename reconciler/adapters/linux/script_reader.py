@@ -1,4 +1,4 @@
-"""Reads the scripts that a workload calls. Any path may be a device, a pipe or on a dead disk."""
+"""Reads the scripts that a workload calls, even if a path is a device, a pipe or on a dead disk."""
 
 import asyncio
 import os

@@ -1,4 +1,4 @@
-"""Saves scripts of specs as files, one for each content (`ports.host.Scripts`)."""
+"""Saves the inline scripts of specs as files (`ports.host.Scripts`). Equal scripts share a file."""
 
 import asyncio
 import hashlib

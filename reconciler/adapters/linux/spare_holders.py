@@ -18,8 +18,8 @@ WAIT_S = 0.5
 class SpareHolders:
     """The spare supervisors, by resource.
 
-    A spare that hangs on a dead disk is never used, but keeps its slot, so that no more of them
-    pile up.
+    A spare that hangs on a dead disk is never used. It still counts towards the limit, so that
+    hanging spares do not pile up.
     """
 
     def __init__(self, fork_server: ForkServer) -> None:
@@ -28,7 +28,10 @@ class SpareHolders:
         self._ready: dict[str, Line] = {}
 
     async def make(self, name: str, workload: Workload) -> None:
-        """Create a spare, unless one exists or the limit is reached. Survives cancellation."""
+        """Create a spare supervisor for a resource, unless it has one or the limit is reached.
+
+        The creation continues even if the caller is cancelled.
+        """
         if name not in self._keeping and len(self._keeping) < MAX_SPARES:
             over = asyncio.Event()
             self._keeping[name] = asyncio.create_task(self._keep(name, workload, over))
@@ -38,7 +41,10 @@ class SpareHolders:
                 await asyncio.wait_for(over.wait(), WAIT_S)
 
     def take(self, name: str) -> Line | None:
-        """Return the spare if it is ready. The caller closes it."""
+        """Return a connection to the resource's spare supervisor, or None if none is ready.
+
+        The caller must close the connection.
+        """
         line = self._ready.pop(name, None)
         if line is not None:
             self._keeping[name].cancel()

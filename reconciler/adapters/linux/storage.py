@@ -29,7 +29,7 @@ _FOREIGN = {
 
 
 def storage(root: Path = Path("/")) -> StorageFacts:
-    """Return the devices, free space and fstab. Anything unreadable is missing; nothing is raised.
+    """Return this server's block devices, free space and fstab, omitting what is unreadable.
 
     `root` is another directory only in tests.
     """

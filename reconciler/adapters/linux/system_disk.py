@@ -45,7 +45,10 @@ class SystemDisk:
             return self.problems
 
     async def _shared_check(self) -> tuple[str, ...]:
-        """Join a running check, because two at once would remove each other's probe file."""
+        """Check the directories, or wait for the result of a check that is already running.
+
+        Two checks at once would remove each other's test file.
+        """
         if self._check is None or self._check.done():
             self._check = asyncio.get_running_loop().run_in_executor(None, self.check)
         return await asyncio.shield(self._check)

@@ -50,10 +50,11 @@ class Refused(HostError):
 
 
 class SystemdBus:
-    """The connection. `address` is that of D-Bus, as "unix:path=/run/dbus/system_bus_socket".
+    """A connection to systemd over D-Bus.
 
-    `heard` is called with path, member and content of each signal, and `missed` when signals may
-    have been lost.
+    `address` is the D-Bus address, such as "unix:path=/run/dbus/system_bus_socket". The callback
+    `heard` gets the path, member and content of each signal. The callback `missed` is called when
+    signals may have been lost.
     """
 
     def __init__(
@@ -78,9 +79,10 @@ class SystemdBus:
         timeout_s: float = ANSWER_TIMEOUT_S,
         check: Callable[[], None] | None = None,
     ) -> list[Any]:
-        """Return the response's content. Raises `Unreachable`, or `Refused` if systemd refuses.
+        """Call a method of systemd, and return the content of its response.
 
-        `check` is called right before the request is written, with no `await` between.
+        Raises `Unreachable` if systemd does not respond, and `Refused` if it refuses. `check` is
+        called right before the request is written, with no `await` in between.
         """
         request = Message(
             destination=SYSTEMD,
@@ -204,7 +206,10 @@ def _manager(member: str) -> Message:
 
 
 async def _ask(bus: MessageBus, request: Message) -> list[Any]:
-    """Return the response's content. The request is written before the first `await`."""
+    """Send a D-Bus request, and return the content of the response.
+
+    The request is written before the first `await`.
+    """
     try:
         answer = await bus.call(request)
     except _CONNECTION_ERRORS as error:

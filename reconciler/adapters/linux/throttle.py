@@ -14,7 +14,10 @@ MAX_TURN_S = 0.5
 
 
 class Throttle:
-    """Hands out slots in order. A slot expires by itself, so a hanging launch blocks no other."""
+    """Limits concurrent launches with slots, which are granted in the order of the requests.
+
+    A slot expires by itself, so a launch that hangs does not block the others.
+    """
 
     def __init__(self, at_once: int = AT_ONCE, longest_s: float = MAX_TURN_S) -> None:
         self._free, self._longest_s = asyncio.Semaphore(at_once), longest_s

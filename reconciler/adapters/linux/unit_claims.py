@@ -51,7 +51,7 @@ class UnitClaims:
         return next((claim for claim in self.all().values() if claim.unit == unit), None)
 
     def foreign(self, unit: str) -> set[str]:
-        """Return the units that belong to other resources than the one of `unit`."""
+        """Return the units claimed by resources other than the resource that owns `unit`."""
         claims = {claim.unit: claim for claim in self.all().values()}
         own = claims.pop(unit, UnitClaim(unit, 0))
         members = {name for claim in claims.values() for name in claim.members}
@@ -98,11 +98,11 @@ class UnitClaims:
         return self._units / f"{unit}.d" / DROP_IN
 
     def take_over(self, resource: str, unit: str, timeouts: UnitTimeouts) -> bool:
-        """Write the drop-in of the named unit. Return whether it has changed."""
+        """Write the systemd drop-in for a resource's main unit. Return whether the file changed."""
         return _write(self.drop_in(unit), self._text(resource, timeouts))
 
     def take_over_members(self, resource: str, units: UnitSet, timeouts: UnitTimeouts) -> bool:
-        """Write the drop-ins of the members. Return whether any has changed.
+        """Write the drop-ins for a service's member units. Return whether any file changed.
 
         A member that the cluster does not restart keeps its own `Restart=`.
         """
@@ -115,7 +115,7 @@ class UnitClaims:
         return changed
 
     def guard(self, resource: str, unit: str) -> None:
-        """Make an unclaimed unit obey the start block."""
+        """Keep an unclaimed unit from starting while the resource's start-block file exists."""
         _write(self._guard_mark(resource), "")
         path = self.drop_in(unit).with_name(GUARD_DROP_IN.format(resource=resource))
         _write(path, self._unit_section(resource))
@@ -169,7 +169,11 @@ class UnitClaims:
 
 
 def _timeout_settings(timeouts: UnitTimeouts) -> dict[str, str]:
-    """Map each setting to a variable, which tells an outdated drop-in from the unit's own value."""
+    """Map each timeout setting of the drop-in to an environment variable with the same value.
+
+    The variable shows whether a unit's timeout comes from an outdated drop-in or from the unit
+    itself.
+    """
     return {
         f"Timeout{action}Sec={seconds:.3f}": f"{_TIMEOUT_VARIABLE}{action.upper()}={seconds:g}"
         for action, seconds in (("Start", timeouts.start_s), ("Stop", timeouts.stop_s))
@@ -178,12 +182,18 @@ def _timeout_settings(timeouts: UnitTimeouts) -> dict[str, str]:
 
 
 def _member_services(units: UnitSet) -> list[str]:
-    """Return the members that get a drop-in. Each transient unit would cost a reload."""
+    """Return the member units that get a drop-in.
+
+    Transient units get none, because each would require a reload of systemd.
+    """
     return [n for n in units.members if n.endswith(".service") and not units.facts[n]["Transient"]]
 
 
 def _write(path: Path, text: str) -> bool:
-    """Write the file only if it differs, or systemd would warn that a reload is needed."""
+    """Write the file if its content differs, and return whether it did.
+
+    A needless write would make systemd warn that a reload is needed.
+    """
     try:
         if path.exists() and path.read_text() == text:
             return False

@@ -1,4 +1,4 @@
-"""Reads the properties of a unit: its state, and how it ended. Pure; `units` asks systemd."""
+"""Interprets a systemd unit's properties: its state, and how it ended. This module does no I/O."""
 
 import difflib
 import signal
@@ -45,10 +45,12 @@ def state_of(active: str, job: str) -> UnitState:
 def was_asked_to_stop(facts: Mapping[str, Any]) -> bool:
     """Return whether an inactive unit ended because systemd was asked to stop it.
 
-    In that case the unit began to stop before its main process exited. A unit that stays active
-    without processes can only end this way. For a unit without a main process this is unknown, so
-    it counts as having ended by itself. So does every unit that failed, because systemd also begins
-    a stop after a missed watchdog or an OOM kill.
+    That is the case if the unit began to stop before its main process exited. It is also the case
+    for a unit that stays active without processes.
+
+    For other units without a main process the cause is unknown, so this returns False. It also
+    returns False for a failed unit, because systemd begins a stop after a missed watchdog or an OOM
+    kill too.
     """
     stopped_at = facts["ActiveExitTimestampMonotonic"]
     if not stopped_at or facts["Result"] != "success":
@@ -63,9 +65,9 @@ def was_killed(facts: Mapping[str, Any]) -> bool:
 
 
 def ended_with(need: Mapping[str, Any], facts: Mapping[str, Any]) -> bool:
-    """Return whether a required unit ended at the time when this one was stopped.
+    """Return whether the required unit `need` ended when the unit in `facts` was stopped.
 
-    One that had done its work long before, such as a script that prepares something, did not.
+    Return False if the required unit had finished long before, as a setup script does.
     """
     gone_at = need["InactiveEnterTimestampMonotonic"]
     return bool(gone_at >= facts["ActiveExitTimestampMonotonic"] - _TOGETHER_US)
@@ -94,7 +96,8 @@ def read_shown(output: str) -> dict[str, Any]:
 def cgroup_below(slice_name: str, unit: str) -> str:
     """Return the cgroup that systemd makes for the unit, below the top of the hierarchy.
 
-    It is needed before the unit runs: "system-app.slice" lies in "system.slice".
+    The path is computed because it is needed before the unit runs. Slices nest by name:
+    "system-app.slice" is inside "system.slice".
     """
     if slice_name in ("", "-.slice"):
         return f"/{unit}"
@@ -113,9 +116,9 @@ def path_of(unit: str) -> str:
 
 
 def closest_service(unit: str, names: Iterable[str]) -> str:
-    """Return the service that was probably meant by a name with a typo, or "".
+    """Return the name in `names` that is most similar to the mistyped `unit`, or "".
 
-    All names end alike, so only what is before `.service` is compared.
+    The common suffix `.service` is left out of the comparison.
     """
     known = sorted(name.removesuffix(".service") for name in names)
     found = difflib.get_close_matches(unit.removesuffix(".service"), known, n=1)

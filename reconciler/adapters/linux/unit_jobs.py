@@ -38,7 +38,7 @@ class UnitJobs:
         return self._last.get(unit, (0, ""))[0] >= monotonic_us
 
     def last_result(self, unit: str) -> str:
-        """Return the result of the unit's last job, whoever asked for it."""
+        """Return the result of the unit's last job, even if another program requested it."""
         return self._last.get(unit, (0, "done"))[1]
 
     async def run(
@@ -114,9 +114,10 @@ async def finishes(
     action: Action,
     limit_s: float,
 ) -> bool:
-    """Wait for `limit_s`, and then for as long as the units make progress.
+    """Wait for a start or stop of units to finish, and return whether it did.
 
-    Return whether the work is done. The caller's own timeout is extended to match.
+    This waits for `limit_s` seconds, and then for as long as the units make progress. The caller's
+    own timeout is extended to match.
     """
     now = asyncio.get_running_loop().time
     wait_s, confirmed, end = limit_s, now() + limit_s, now() + limit_s + MAX_EXTENDED_S

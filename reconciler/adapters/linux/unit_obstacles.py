@@ -47,14 +47,14 @@ async def find_obstacle(bus: SystemdBus, root: Path, unit: str) -> UnitObstacle 
 def _services(root: Path) -> set[str]:
     """Return the names of the services that have a file.
 
-    systemd is not asked for them: it reads all of its units for that, and answers nobody
-    meanwhile. On a busy server this takes so long that services cannot be stopped.
+    This does not ask systemd, which would read all of its units and answer no other request in the
+    meantime. On a busy server that takes so long that services cannot be stopped.
     """
     return {path.name for below in UNIT_FILES for path in (root / below).glob("*.service")}
 
 
 async def _starter_at_boot(bus: SystemdBus, unit: str, facts: Mapping[str, Any]) -> str:
-    """Return the unit that starts this one at boot, maybe itself, or ""."""
+    """Return the unit that causes `unit` to start at boot, which may be `unit` itself, or ""."""
     seen, waiting = {unit}, [unit]
     while waiting and len(seen) <= MAX_STARTERS:
         name = waiting.pop(0)

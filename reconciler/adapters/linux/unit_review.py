@@ -1,4 +1,4 @@
-"""Finds in a service's units what the cluster cannot track, and which users run it. Pure."""
+"""Reviews a service's units for processes that the cluster cannot track, and for their users."""
 
 import re
 from collections.abc import Iterator
@@ -24,7 +24,7 @@ _SWITCHES_TO = {"pg_ctlcluster": "postgres", "mysqld_safe": "mysql", "mariadbd-s
 
 
 def review(units: UnitSet) -> UnitReview:
-    """Return what the cluster cannot track of a service, and the users that run it."""
+    """Return the parts of a service that the cluster cannot track, and the users it runs as."""
     services = {name: f for name, f in units.facts.items() if name.endswith(".service")}
     gaps = [gap for name, facts in services.items() for gap in _escapes(name, facts)]
     if units.is_umbrella and not gaps:
@@ -77,7 +77,7 @@ def _escapes(name: str, facts: Facts) -> Iterator[UnitGap]:
 
 
 def _programs(facts: Facts) -> set[str]:
-    """Return the names of the programs in `ExecStart=`. Of a shell command, any word may be one."""
+    """Return the program names in `ExecStart=`. In a shell command, every word counts as one."""
     paths: list[str] = []
     for path, words, *_ in facts["ExecStart"]:
         is_shell = path.rpartition("/")[2] in _SHELLS

@@ -108,7 +108,7 @@ class UnitRunners:
         return claim if claim is not None and claim.unit == _unit_of(name) else None
 
     async def _ask_to_end(self, claim: UnitClaim, plan: StopPlan) -> None:
-        """Run the stop command like the program itself, and give the program time to exit."""
+        """Run the stop command in the program's environment, then give the program time to exit."""
         end = asyncio.get_running_loop().time() + plan.grace_s / 2
         code = await self._units.run_beside(claim.unit, plan.command, plan.grace_s)
         if code and plan.must_succeed:
@@ -120,7 +120,7 @@ class UnitRunners:
         return _state_of(await self._units.facts(claim.unit)) is not RunnerState.EXITED
 
     async def _until_ended(self, claim: UnitClaim, end: float) -> bool:
-        """Return whether the program has ended by `end`, in the loop's time."""
+        """Wait for the program to exit, until the loop's time `end`. Return whether it did."""
         while await self._is_running(claim):
             left = end - asyncio.get_running_loop().time()
             if left <= 0:
@@ -155,7 +155,10 @@ def _exit_code(facts: Mapping[str, Any]) -> int | None:
 
 
 def _properties(workload: Workload, variables: str) -> list[tuple[str, Variant]]:
-    """Return the settings of the unit. Its file is readable by all, so it names no variables."""
+    """Return the systemd properties of the transient unit that runs a workload.
+
+    Any user can read a unit file, so the workload's variables are in the separate file `variables`.
+    """
     command = list(workload.command)
     found = [
         ("Description", Variant("s", "Program of the cluster")),

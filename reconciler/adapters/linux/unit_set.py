@@ -56,7 +56,10 @@ class UnitSet:
 
     @property
     def is_umbrella(self) -> bool:
-        """Whether the named unit stays active without a process, so its state is meaningless."""
+        """Whether the service's main unit is an umbrella, which stays active without a process.
+
+        The state of such a unit says nothing about the service.
+        """
         return bool(self.facts[self.root]["RemainAfterExit"])
 
     @property
@@ -71,7 +74,7 @@ class UnitSet:
 
     @property
     def started_workers(self) -> list[str]:
-        """The workers that a start of the named unit pulls in."""
+        """The long-running member units that systemd starts together with the main unit."""
         pulled = [self.root]
         for name in pulled:
             pulled += sorted(related(self.facts[name], PULLS) & set(self.facts) - set(pulled))
@@ -93,10 +96,11 @@ class UnitSet:
         return max(UNLIMITED_S if math.isinf(seconds) else seconds for seconds in found)
 
     def is_in_time(self, action: Action, limit_s: float) -> bool:
-        """Return whether systemd enforces at most `limit_s` on a unit and still waits for it.
+        """Return whether systemd is still waiting for a unit whose timeout is at most `limit_s`.
 
-        After `limit_s` this means progress: the unit has sent `EXTEND_TIMEOUT_USEC`, which systemd
-        does not publish, or the next command or member has begun.
+        Once `limit_s` has passed, True means that the service makes progress. Either a unit has
+        sent `EXTEND_TIMEOUT_USEC`, which systemd does not publish, or the next command or member
+        unit has begun.
         """
         state = "activating" if action == "Start" else "deactivating"
         return any(
@@ -117,7 +121,10 @@ class UnitSet:
 
 
 async def read_set(bus: SystemdBus, root: str, foreign: Set[str] = frozenset()) -> UnitSet:
-    """Ask systemd for the set of `root`, without the units in `foreign`. Raises `HostError`."""
+    """Ask systemd for all units that make up the service `root`, except those in `foreign`.
+
+    Raises `HostError`.
+    """
     found: dict[str, Facts] = {}
     names, skipped = [root], set[str]()
     while names:
@@ -138,7 +145,10 @@ async def read_unit(bus: SystemdBus, unit: str) -> dict[str, Any]:
 
 
 def related(facts: Facts, kinds: tuple[str, ...]) -> set[str]:
-    """Return the units in these dependencies. An older systemd does not know every kind."""
+    """Return the units that a unit's dependency properties `kinds` name.
+
+    An older systemd does not provide every one of these properties.
+    """
     return {name for kind in kinds for name in facts.get(kind, ())}
 
 

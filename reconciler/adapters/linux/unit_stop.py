@@ -27,9 +27,10 @@ Systemctl = Callable[..., Awaitable[tuple[int, str]]]
 
 
 class UnitStop:
-    """One stop of a service.
+    """Stops all units of one service.
 
-    `directory` maps a cgroup to its path; `killed` collects the result.
+    The function `directory` maps a cgroup to its path. `killed` collects the units that had to be
+    killed.
     """
 
     def __init__(
@@ -44,7 +45,7 @@ class UnitStop:
         self.killed: set[str] = set()
 
     async def run(self, grace_s: float | None) -> None:
-        """Return when no unit is active and none has a process left. Raises `HostError`."""
+        """Stop the units, and wait until none is active or has a process. Raises `HostError`."""
         units = await self._read()
         for _ in range(ROUNDS):
             if not units.running:
@@ -119,7 +120,7 @@ class UnitStop:
     async def run_by_command(
         self, systemctl: Systemctl, claim: UnitClaim, foreign: Set[str], grace_s: float | None
     ) -> None:
-        """Stop the units with `systemctl`, which reaches systemd without D-Bus."""
+        """Stop the units with `systemctl`, which works even if D-Bus is down."""
         names, places = [claim.unit], {claim.unit: claim.cgroup, **claim.members}
         asked = f"--property={','.join(RELATIONS)},ControlGroup"
         for name in names:
@@ -144,16 +145,20 @@ class UnitStop:
             await self._end_leftovers(name, places[name])
 
     async def _end_leftovers(self, unit: str, place: str) -> None:
-        """Kill what `KillMode=process` or `SendSIGKILL=no` left behind: it may still write."""
+        """Kill the processes that a stopped unit left behind, because they may still write data.
+
+        systemd leaves such processes with `KillMode=process` or `SendSIGKILL=no`.
+        """
         if processes_in(place):
             self.killed.add(unit)
             await _end_all_in(place, unit)
 
 
 async def _are_down(systemctl: Systemctl, names: list[str]) -> bool:
-    """Return whether all units are seen down, whatever became of their stop jobs.
+    """Return whether all units are down, regardless of the results of their stop jobs.
 
-    systemd's timeouts count a stall of the server, so a job can fail for a unit that has stopped.
+    systemd's timeouts keep running while the server stalls, so a job can fail although its unit has
+    stopped.
     """
     for name in names:
         code, output = await systemctl(
@@ -174,7 +179,7 @@ def processes_in(place: str) -> set[int]:
 
 
 async def _end_all_in(place: str, unit: str) -> None:
-    """Kill what is left in the cgroup of a unit. Return when nothing is."""
+    """Kill all remaining processes in a unit's cgroup, and wait until the cgroup is empty."""
     looks = round(KILL_S / _POLL_INTERVAL_S)  # counted, so that a stall does not use up the time
     while pids := processes_in(place):
         if not cgroup.kill(place):

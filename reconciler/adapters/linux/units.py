@@ -243,7 +243,10 @@ class LinuxUnits:
         return await self._with_cause(view, unit, facts) if is_known else view
 
     async def _with_cause(self, view: UnitView, unit: str, facts: Mapping[str, Any]) -> UnitView:
-        """Add why a unit is inactive. It counts as stopped on request only if a job stopped it."""
+        """Return the view of an inactive unit with the reason why it is inactive.
+
+        The unit counts as stopped on request only if a systemd job stopped it.
+        """
         down_at = facts.get("InactiveEnterTimestampMonotonic", 0)
         had_job = self._jobs.finished_since(unit, down_at)
         # A program may exit with an error when it is stopped, but that job was no failed start.
@@ -262,7 +265,7 @@ class LinuxUnits:
         return await self._packages.upgrade(unit, facts.get("ActiveExitTimestamp", 0) / 1e6)
 
     async def _look_by_command(self, unit: str) -> UnitView:
-        """Read the unit's state with `systemctl`, which reaches systemd without D-Bus."""
+        """Read the unit's state with `systemctl`, which works even if D-Bus is down."""
         names = f"--property={','.join(_SHOWN)}"
         code, output = await self._systemctl(ANSWER_TIMEOUT_S, "show", names, "--", unit)
         if code:
@@ -280,7 +283,7 @@ class LinuxUnits:
         return await run((*self._places.command, "systemctl", *words), timeout_s, limit=4000)
 
     async def _missing_need(self, facts: Mapping[str, Any]) -> str:
-        """Return a unit that this one cannot run without and that ended with it, or ""."""
+        """Return a required unit that stopped at the same time as the unit in `facts`, or ""."""
         names = sorted({name for kind in _NEEDS for name in facts[kind]})
         if not names:
             return ""
@@ -349,7 +352,7 @@ class LinuxUnits:
         return self._held.get(unit) == self._bus.connection
 
     def _cgroup(self, below: str) -> str:
-        """Return the directory of a cgroup that systemd names, "" for none."""
+        """Return the directory of a cgroup path that systemd reported, or "" for an empty path."""
         top = self._places.cgroups or cgroup.top()
         return f"{top}{below}" if below and top is not None else ""
 
@@ -408,7 +411,10 @@ class LinuxUnits:
             raise HostError(f"{culprit} {reason}{last_words(output)}", output)
 
     async def _start_set(self, units: UnitSet, resource: str, permit: Permit) -> tuple[str, str]:
-        """Start the units, and return the one that decided the outcome with its job's result."""
+        """Start the units of a service, and return a unit's name and the result of its job.
+
+        The returned unit is the unit that determined whether the start succeeded.
+        """
         root = units.root
         # Enabled triggers were stopped while this server was a standby. A socket must come first.
         enabled = [n for n in units.triggers if units.facts[n]["UnitFileState"] == "enabled"]
@@ -491,7 +497,7 @@ class LinuxUnits:
     async def _apply_drop_ins(
         self, resource: str, units: UnitSet, timeouts: UnitTimeouts
     ) -> UnitSet:
-        """Reload systemd, unless it has already read the drop-ins. Return the new set."""
+        """Reload systemd unless it has read the drop-ins. Return the units' new properties."""
         if self._claims.unapplied(resource, units, timeouts):
             patience.extend(RELOAD_TIMEOUT_S + MARGIN_S)
             async with self._reloading:

@@ -197,7 +197,7 @@ class LinuxVirtualMachines:
 
     @asynccontextmanager
     async def _talk(self, name: str, end: str) -> "AsyncIterator[_Line]":
-        """Connect to one of QEMU's own sockets, and get past its greeting."""
+        """Connect to one of QEMU's own sockets, read its greeting, and yield the connection."""
         async with self._line(name, end) as line:
             await line.receive()
             await line.ask({"execute": "qmp_capabilities"})
@@ -223,9 +223,9 @@ class LinuxVirtualMachines:
 async def _connect(path: str) -> socket.socket:
     """Connect as soon as the socket's backlog has room. Raises `OSError` if nobody listens.
 
-    Two clients can wait for a slow QEMU, including those that gave up. A third one is temporarily
-    refused, which asyncio would report as a connection that closes at once, as if there were no
-    QEMU.
+    The backlog of a slow QEMU holds two clients, including clients that have already timed out. A
+    third client is temporarily refused. asyncio would report that as a connection that closes at
+    once, as if QEMU were not running.
     """
     while True:
         connection = socket.socket(socket.AF_UNIX)
@@ -243,7 +243,7 @@ async def _connect(path: str) -> socket.socket:
 
 
 class _Gone(HostError):
-    """No QEMU listens on the socket."""
+    """Raised when no QEMU listens on the socket."""
 
     def __init__(self) -> None:
         super().__init__("its QEMU does not run")
@@ -253,7 +253,7 @@ class _Line(json_lines.Stream):
     """One connection to QEMU, which carries requests, responses and events."""
 
     def attach(self, descriptor: int) -> None:
-        """Send a descriptor, which QEMU keeps for the next request."""
+        """Send a file descriptor to QEMU, which uses it for the next request."""
         with self._writer.get_extra_info("socket").dup() as plain:
             socket.send_fds(plain, [b" "], [descriptor])
 

@@ -1,4 +1,4 @@
-"""Runs `reconciler.vocabulary`."""
+"""Runs `reconciler.vocabulary` to learn which kinds, types and fields this installation reads."""
 
 import os
 
@@ -11,7 +11,7 @@ TIMEOUT_S = 300.0
 
 
 async def describe_vocabulary() -> bytes:
-    """Return the `PublishedVocabulary` of the installed files. Raises `HostError`."""
+    """Return the encoded `PublishedVocabulary` of the installed version. Raises `HostError`."""
     command = children.command("reconciler.vocabulary", site=True)
     environment = {**os.environ, "PYTHONPATH": children.SOURCE_ROOT}
     code, output = await run(command, TIMEOUT_S, environment, limit=1 << 20)

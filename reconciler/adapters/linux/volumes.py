@@ -53,7 +53,7 @@ class LinuxVolumes:
         self._watch = mount_table.Watch()
 
     def close(self) -> None:
-        """Stop watching the mount table. Mounts stay."""
+        """Stop watching the mount table. Mounted file systems stay mounted."""
         self._watch.close()
 
     async def attach(
@@ -230,7 +230,7 @@ class LinuxVolumes:
     async def _end_users(self, directory: str, grace_s: float) -> bool:
         """End the processes that use the directory.
 
-        Return False if there were none, or if one does not end.
+        Return False if there were no such processes, or if one of them does not exit.
         """
         users = await _users(directory)
         if not users:
@@ -268,7 +268,10 @@ def _elsewhere(directory: str) -> str | None:
 
 
 def _close_late(attaching: "asyncio.Future[tuple[str, int]]") -> None:
-    """Close a device whose caller has given up. Otherwise it would keep its lock forever."""
+    """Close a loop device that was attached after its caller stopped waiting.
+
+    Otherwise the device would keep its file locked forever.
+    """
     if not attaching.cancelled() and attaching.exception() is None:
         os.close(attaching.result()[1])
 

@@ -1,10 +1,11 @@
 """Keeps this server's hardware watchdog open across agent restarts.
 
-The agent creates one `WatchdogKeeper`, and passes its descriptor to the heartbeat daemon, which
-feeds the device. systemd keeps the descriptor during a restart of the agent (its file descriptor
-store), but not after a stop. In that case the heartbeat daemon, which outlives the agent, still has
-it, and the next agent borrows it from there. Closing the device would feed or disarm it, and it
-cannot be opened twice.
+Closing the device would feed or disarm it, and it cannot be opened twice. The agent passes its
+descriptor to the heartbeat daemon, which feeds the device.
+
+During a restart of the agent, systemd keeps the descriptor in its file descriptor store. After a
+stop of the agent, only the heartbeat daemon still has the descriptor. The next agent then gets it
+from that daemon.
 """
 
 import os
@@ -26,13 +27,13 @@ _TCO_MIN_S = 3  # four ticks of 0.6 s; some versions need more
 
 
 class WatchdogKeeper:
-    """Keeps the device open until this process ends."""
+    """Keeps the watchdog device open until this process exits."""
 
     def __init__(self) -> None:
         self._descriptor = _inherited()
 
     def descriptor(self, path: Path) -> int:
-        """Return the open device. Opening it arms it.
+        """Return the watchdog's descriptor. Opening the device for the first time arms it.
 
         Raises `OSError`, for example EBUSY if another process holds it.
         """
@@ -57,16 +58,19 @@ class WatchdogKeeper:
 
     @property
     def is_virtual(self) -> bool:
-        """Whether the watchdog pauses with a virtual machine. A stand-in on a socket does not."""
+        """Whether this is a virtual machine's watchdog, which stops while that machine is paused.
+
+        This is False for a program behind a socket that acts as the watchdog.
+        """
         return self._descriptor is not None and not self.is_hardware and bool(hypervisor())
 
     @property
     def turns(self) -> int:
-        """How many timeouts the device needs before it resets; 1 while it is not open."""
+        """How many timeouts must expire before the watchdog resets the machine; 1 if not open."""
         return 1 if self._descriptor is None else KernelWatchdog(self._descriptor).turns
 
     def forget(self) -> None:
-        """Close a device that no longer works. The next `descriptor` opens it again."""
+        """Close a watchdog device that no longer works. The method `descriptor` reopens it."""
         descriptor, self._descriptor = self._descriptor, None
         if descriptor is not None:
             os.close(descriptor)
@@ -87,7 +91,7 @@ def least_time_out(device: str, known: Path = _CLASS) -> float:
 
 
 def turns_of(device: str, known: Path = _CLASS) -> int:
-    """Return how many timeouts the device needs before it resets, without opening it."""
+    """Return how many timeouts must expire before the watchdog resets, without opening it."""
     try:
         identity = (_folder(device, known) / "identity").read_text().strip()
     except (OSError, ValueError):
@@ -124,8 +128,9 @@ def _inherited() -> int | None:
 def is_hardware(descriptor: int, root: Path = Path("/")) -> bool:
     """Return whether this watchdog certainly keeps running while the machine is frozen.
 
-    That of a virtual machine is paused with it, and `softdog` hangs with the kernel. Only x86
-    reliably reports a hypervisor. A stand-in behind a socket runs outside the machine.
+    A virtual machine's watchdog is paused with that machine, and `softdog` hangs with the kernel.
+    Only on x86 can a virtual machine be detected reliably. A watchdog program behind a socket
+    counts as hardware, because it runs outside the machine.
     """
     try:
         found = os.fstat(descriptor)

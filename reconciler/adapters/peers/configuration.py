@@ -14,11 +14,13 @@ KillEntry = dict[str, Any]
 class PulseConfiguration:
     """The configuration of the heartbeat daemon. Times are in seconds.
 
-    `keys` are hexadecimal, newest first, and never appear in messages. `dead_man` is the deadline
-    D. `session_ttl` is the TTL of the session's lease, which only older daemons require.
-    `confirm_within` is how long groups keep running after contact with the other servers was lost,
-    unless the store confirms them; with 0 they are never frozen. For `neighbours` see
-    `pulse.neighbours`.
+    `keys` are the cluster keys in hexadecimal, newest first. They never appear in error messages.
+    `dead_man` is the timeout of the dead-man switch. `session_ttl` is the TTL of the session's
+    lease, which only older daemons require. For `neighbours` see `pulse.neighbours`.
+
+    `confirm_within` is how long groups keep running after contact with the other servers was lost.
+    After that they are frozen, unless the store confirms that this server owns them. With 0 they
+    are never frozen.
     """
 
     cluster: str
@@ -34,7 +36,7 @@ class PulseConfiguration:
     neighbours: int = 0
 
     def message(self) -> dict[str, Any]:
-        """Return the `configure` message of the link."""
+        """Return the `configure` message that the agent sends to the heartbeat daemon."""
         return {
             "op": "configure",
             "schema": 1,
@@ -79,9 +81,9 @@ def heartbeat_paths(
 def device_paths(
     own: str, wanted: Iterable[HeartbeatPathSpec], interval: float
 ) -> dict[str, AnyPath]:
-    """Return the disks and serial lines of server `own`.
+    """Return the heartbeat paths of server `own` that use shared disks or serial lines.
 
-    `interval` is the interval on the networks.
+    `interval` is the heartbeat interval of the network paths.
     """
     paths: dict[str, AnyPath] = {}
     for path in wanted:
@@ -98,12 +100,12 @@ def device_paths(
 
 
 def kill_cgroup(folder: str, policy: str = "keep") -> KillEntry:
-    """Return an entry that ends everything in this cgroup. For `policy` see `pulse.deadman`."""
+    """Return a kill list entry for all processes in a cgroup. For `policy` see `pulse.deadman`."""
     return {"kind": "cgroup", "path": f"{folder}/cgroup.kill", "policy": policy}
 
 
 def kill_process(pid: int, start_time: int, policy: str = "keep") -> KillEntry:
-    """Return an entry that ends this process and its descendants.
+    """Return a kill list entry for a process and its descendants.
 
     `start_time` is field 22 of /proc/PID/stat.
     """
@@ -111,7 +113,7 @@ def kill_process(pid: int, start_time: int, policy: str = "keep") -> KillEntry:
 
 
 def kill_address(address: str, interface: str, policy: str = "keep") -> KillEntry:
-    """Return an entry that removes `address` ("10.77.2.100/24") from `interface`."""
+    """Return a kill list entry that removes `address` ("10.77.2.100/24") from `interface`."""
     return {"kind": "address", "address": address, "interface": interface, "policy": policy}
 
 

@@ -51,7 +51,7 @@ _HANG_FACTOR = 2  # a pulse that is silent for twice as long as promised will no
 
 
 class PulseError(Exception):
-    """The heartbeat daemon cannot be started, or refuses a message. The text is one sentence."""
+    """Raised when the heartbeat daemon cannot be started, or refuses a message."""
 
 
 class LentWatchdog:
@@ -71,7 +71,7 @@ class LentWatchdog:
             self._descriptors.append(descriptor)
 
     def take(self) -> int | None:
-        """Return a descriptor, which the caller must close, or None."""
+        """Return the received watchdog descriptor, or None. The caller must close it."""
         return self._descriptors.pop() if self._descriptors else None
 
     def forget(self) -> None:
@@ -130,14 +130,14 @@ class PulsePeers:
     # -- the port -------------------------------------------------------------------------------
 
     def view(self) -> PeersView:
-        """Return the newest view, with `pulse_alive` evaluated now."""
+        """Return the heartbeat daemon's latest view of the peers, with a fresh `pulse_alive`."""
         alive, paused = self._is_alive(), self._status.paused
         if (alive, paused) != (self._view.pulse_alive, self._view.paused):
             self._view = replace(self._view, pulse_alive=alive, paused=paused)
         return self._view
 
     async def changed(self) -> None:
-        """Return at the next transition, or at once if there was one since the last call."""
+        """Wait until the view of the peers has changed since the last call of this method."""
         while self._returned == self._generation:
             waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
             self._waiters.add(waiter)
@@ -157,18 +157,26 @@ class PulsePeers:
         self._send(self._report)
 
     def stretch(self, hold: str, until: float) -> None:
-        """See `ports.peers.Peers.stretch`.
+        """Tell the heartbeat daemon about an `agent hold`; see `ports.peers.Peers.stretch`.
 
-        It is not resent after a reconnect: the next view shows whether it is needed.
+        The message is not resent after a reconnect, because the daemon's next view shows whether it
+        is still needed.
         """
         self._send({"op": "stretch", "hold": hold, "until": until})
 
     def confirm(self, groups: Sequence[str], sent_at: float) -> None:
-        """See `ports.peers.Peers.confirm`. It is valid only briefly, so it is never resent."""
+        """Report that the store confirmed we own these groups; see `ports.peers.Peers.confirm`.
+
+        The confirmation is valid only briefly, so it is not resent after a reconnect.
+        """
         self._send({"op": "confirm", "groups": list(groups), "sent_at": sent_at})
 
     def end_frozen(self, groups: Sequence[str]) -> None:
-        """See `ports.peers.Peers.end_frozen`. Never resent: the view shows what is still frozen."""
+        """Ask the heartbeat daemon to kill frozen groups; see `ports.peers.Peers.end_frozen`.
+
+        The request is not resent after a reconnect, because the daemon's next view shows which
+        groups are still frozen.
+        """
         self._send({"op": "end-frozen", "groups": list(groups)})
 
     # -- beyond the port ------------------------------------------------------------------------
@@ -200,8 +208,8 @@ class PulsePeers:
     def borrow_watchdog(self) -> int | None:
         """Return the watchdog that the daemon feeds, as a descriptor that the caller owns.
 
-        This is None until the daemon has responded, and always if it has no watchdog. Try again at
-        the next poll.
+        Return None if the daemon has not responded yet, or if it has no watchdog. The caller should
+        try again at its next poll.
         """
         if not self._lent.asked and self._socket is not None:
             self._lent.asked = True
@@ -214,7 +222,10 @@ class PulsePeers:
         self._send({"op": "hold", "hold": wanted})
 
     def set_self_fencing(self, wanted: bool) -> None:
-        """See `ports.peers.Peers.set_self_fencing`. Never resent: a new daemon inherits it."""
+        """Turn self-fencing on or off; see `ports.peers.Peers.set_self_fencing`.
+
+        The setting is not resent after a reconnect, because a new heartbeat daemon inherits it.
+        """
         self._send({"op": "self-fencing", "wanted": wanted})
 
     def status(self) -> PulseStatus:
@@ -222,7 +233,10 @@ class PulsePeers:
         return self._status
 
     async def ready(self, timeout_s: float = _START_S) -> None:
-        """Wait until the daemon uses our configuration. Needs `run()`. Raises `PulseError`."""
+        """Wait until the heartbeat daemon has applied our configuration.
+
+        `run()` must be running in another task. Raises `PulseError`.
+        """
         try:
             await asyncio.wait_for(self._configured.wait(), timeout_s)
         except TimeoutError:
@@ -253,7 +267,10 @@ class PulsePeers:
             self._disconnect()
 
     async def stop_pulse(self, timeout_s: float = _START_S) -> None:
-        """Stop the daemon because this server leaves. Call this after cancelling `run()`."""
+        """Stop the heartbeat daemon because this server leaves the cluster.
+
+        Call this after cancelling `run()`.
+        """
         try:
             sock = try_connect(self._socket_path)
         except OSError:
@@ -425,7 +442,10 @@ class PulsePeers:
         self._notice()
 
     def _is_armed_otherwise(self) -> bool:
-        """Return whether the watchdog's timeout differs from the wanted one, and could match."""
+        """Return whether the watchdog should be armed again to get the requested timeout.
+
+        Return False if arming it with the requested timeout already produced the current value.
+        """
         if self._watchdog is None:
             return False
         wanted, is_now = self._watchdog[1], self._status.watchdog_s
@@ -459,7 +479,7 @@ class PulsePeers:
         return max(1.0, configuration.misses * configuration.interval)
 
     def _is_alive(self) -> bool:
-        """Return whether the last view with peers is as recent as the daemon promises."""
+        """Return whether the heartbeat daemon's last view of the peers arrived recently enough."""
         return self._is_reporting() and self._configured.is_set()
 
     def _is_reporting(self) -> bool:

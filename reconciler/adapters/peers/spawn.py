@@ -64,7 +64,7 @@ def is_running(pid: int) -> bool:
 
 
 def has_ended(pid: int) -> bool:
-    """Return True once our child is gone, and reap it."""
+    """Return whether the child process `pid` has exited, and reap it if so."""
     try:
         return os.waitpid(pid, os.WNOHANG)[0] == pid
     except ChildProcessError:

@@ -12,9 +12,9 @@ from reconciler.decide.hearing import PathView, PeersView, PeerView
 class PulseStatus:
     """The state of the heartbeat daemon itself, for status and events.
 
-    `pauses` counts its stalls (a tick that was late by more than one interval) since it was
-    configured. While `paused`, it suspects no other server. `watchdog_least_s` is the watchdog's
-    timeout if it accepts no shorter one.
+    `pauses` counts the daemon's stalls since it was configured. A stall is a tick that was late by
+    more than one interval. While `paused` is set, the daemon suspects no other server.
+    `watchdog_least_s` is the watchdog's timeout if the device accepts no shorter timeout.
     """
 
     pid: int | None = None
@@ -91,7 +91,7 @@ def _parse_peer(name: str, raw: dict[str, Any], servers: tuple[str, ...]) -> Pee
 def parse_status(message: dict[str, Any], known: PulseStatus) -> PulseStatus:
     """Return the state of the heartbeat daemon itself from a `view` message.
 
-    Fields that only a `hello` message has are kept.
+    Fields that only a `hello` message provides are copied from `known`.
     """
     dead_man = message["dead_man"]
     return PulseStatus(

@@ -13,7 +13,7 @@ _TICK_NS = 1_000_000
 
 
 def saved_at(directory: Path) -> dict[str, int]:
-    """Return when each resource's baseline was saved."""
+    """Return the modification time of each resource's baseline file, in nanoseconds."""
     times = {}
     for file in directory.glob("[!.]*"):
         with suppress(OSError):
@@ -22,7 +22,10 @@ def saved_at(directory: Path) -> dict[str, int]:
 
 
 def load(file: Path, selections: tuple[Selection, ...]) -> Baseline:
-    """Return the baseline, with what other resources have recorded of the same files since."""
+    """Load a resource's baseline, which is the last synchronized state of its files.
+
+    If other resources have saved newer baselines that cover the same files, they are merged in.
+    """
     baseline, times = _read(file), saved_at(file.parent)
     later = (name for name in times if times[name] > times.get(file.name, -1))
     for name in sorted(later, key=times.__getitem__):

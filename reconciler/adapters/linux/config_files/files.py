@@ -28,7 +28,10 @@ POLL_S = 2.0
 
 
 class LinuxConfigFiles:
-    """Keeps copies of replaced files in `<state directory>/replaced/<resource>`."""
+    """Reads and writes the synchronized configuration files of this server.
+
+    Copies of replaced files are kept in `<state directory>/replaced/<resource>`.
+    """
 
     def __init__(self, state_directory: Path) -> None:
         self._replaced = state_directory / "replaced"

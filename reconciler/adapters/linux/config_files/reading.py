@@ -41,11 +41,11 @@ LOCAL_XATTRS = ("security.selinux", "security.ima", "security.evm", "trusted.ove
 
 
 class _Unfinished(ValueError):
-    """The file is being written."""
+    """Raised when another program is still writing the file that is being read."""
 
 
 class _OverLimit(Exception):
-    """The scan has exceeded the limits, and this listed folder contributes the most."""
+    """Raised when a scan exceeds its limits. It names the folder that contributes the most."""
 
 
 def stamp_of(path: str, found: os.stat_result) -> Stamp:
@@ -54,7 +54,7 @@ def stamp_of(path: str, found: os.stat_result) -> Stamp:
 
 @contextmanager
 def opened(name: str | Path, parent: int | None = None, flags: int = 0) -> Iterator[int]:
-    """Open for reading. Inside a `parent`, a symbolic link is refused."""
+    """Open a path for reading, and yield its descriptor. With `parent`, refuse a symbolic link."""
     flags |= os.O_RDONLY | os.O_NONBLOCK | (0 if parent is None else os.O_NOFOLLOW)
     descriptor = os.open(name, flags, dir_fd=parent)
     try:
@@ -89,7 +89,7 @@ def scan(
     last: Scan | None = None,
     tracked: frozenset[str] = frozenset(),
 ) -> Scan:
-    """Read everything, but only the `tracked` paths of a folder that exceeds the limits."""
+    """Read all selected files. In a folder that exceeds the limits, read only `tracked` paths."""
     over_limit: frozenset[str] = frozenset()
     while True:
         reader = _Reader(last or Scan(selections), tracked, over_limit)
@@ -155,7 +155,10 @@ class _Reader:
                 self.unsupported.add(path)
 
     def _check_limits(self, selection: Selection, path: str, found: os.stat_result) -> None:
-        """Enforce the limits for one more path, by dropping the folder that has grown the most."""
+        """Check that the scan stays within its limits with one more path.
+
+        If it does not, the folder that has grown the most is dropped from the scan.
+        """
         is_whole_file = stat.S_ISREG(found.st_mode) and not selection.keys
         size = found.st_size if is_whole_file and found.st_size <= FILE_BYTES else 0
         if path != selection.path and path not in self._tracked:

@@ -1,4 +1,4 @@
-"""Marks the saved copies that an operator has to review, and prunes the others."""
+"""Manages copies of replaced files: marks those that need an operator's review, prunes others."""
 
 import shutil
 from collections.abc import Sequence
@@ -18,7 +18,10 @@ def mark(directory: Path, paths: Sequence[str]) -> None:
 
 
 def describe(directory: Path, lines: Sequence[str]) -> None:
-    """Record modes, owners and what was absent, so that such changes can be redone."""
+    """Write a note beside the saved copies that describes the files before their replacement.
+
+    It lists modes, owners and absent files, so that an operator can redo such local changes.
+    """
     replace_file(directory / BEFORE, "".join(f"{line}\n" for line in lines), durable=True)
 
 

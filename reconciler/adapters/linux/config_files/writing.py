@@ -1,4 +1,4 @@
-"""Updates the local files to a version, in two steps.
+"""Updates the local configuration files to a published version, in two steps.
 
 First all new content is written under staging names, so a full disk or an unknown owner changes
 nothing. Then it is renamed into place. After a crash in between, the next start completes the
@@ -42,7 +42,10 @@ from reconciler.ports.host import HostError
 def restore(
     plan: RestorePlan, contents: Mapping[str, bytes], copies: Path, permit: Permit
 ) -> RestoreResult:
-    """Carry out the plan. The files to save go into a new directory below `copies`."""
+    """Change the local files as `plan` says, and return the result.
+
+    Files that must be saved first are copied into a new directory below `copies`.
+    """
     writer = _Writer(plan, contents)
     directory = copies / datetime.now(UTC).strftime("%Y%m%dT%H%M%S.%fZ")
     try:
@@ -62,7 +65,10 @@ def restore(
 
 
 class _Writer:
-    """One restore. `_staged` are the paths to rename; a new directory is staged as a whole."""
+    """Writes the files of one restore under temporary names, and then renames them.
+
+    `_staged` lists the paths that are still to be renamed. A new directory is renamed as a whole.
+    """
 
     def __init__(self, plan: RestorePlan, contents: Mapping[str, bytes]) -> None:
         self._plan, self._contents = plan, contents
@@ -133,7 +139,7 @@ class _Writer:
                 _create(_staged_name(name), parent, entry, content)
 
     def _stage_keys(self, selection: Selection) -> None:
-        """Change keys in this server's own file, which keeps its owner, mode and attributes."""
+        """Stage the local file with changed keys, keeping its owner, mode and attributes."""
         plan, path = self._plan, selection.path
         values: dict[str, bytes | None] = {e.key: None for e in plan.remove if e.path == path}
         values |= {e.key: self._contents.get(e.digest) for e in plan.write if e.path == path}
@@ -163,7 +169,7 @@ class _Writer:
 
     @contextmanager
     def _at(self, path: str, *, staging: bool = False) -> Iterator[tuple[int, str]]:
-        """Yield the open directory of a path and its name there. Errors become `HostError`."""
+        """Yield the descriptor of a path's directory, and its file name. Raises `HostError`."""
         root = next(one.path for one in self._plan.selections if is_within(path, (one.path,)))
         above = Path(root).parent
         *between, last = PurePath(path).relative_to(above).parts
