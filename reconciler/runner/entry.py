@@ -54,7 +54,7 @@ def _prepare(job: dict[str, Any], wake: int) -> Holder:
     try:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
-        raise Refused("another runner holds this resource") from None
+        raise Refused("another supervisor process already runs this resource") from None
     with suppress(FileNotFoundError):
         os.unlink(records.SOCKET)
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)

@@ -228,7 +228,7 @@ class Holder:
                 self.stop.command_pid = self.launch(self.stop.command)
             except launch.LaunchError as error:
                 self.stop.command_code = 127
-                self.log.write(f"stop command: {error}\n".encode())
+                self.log.write(f"cannot run the stop command: {error}\n".encode())
         if self.record.state != records.EXITED:
             self._note(state=records.STOPPING)
 

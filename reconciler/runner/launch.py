@@ -57,7 +57,7 @@ def _gid(group: str) -> int:
 def become_subreaper() -> None:
     """Make this process adopt the orphans of its workload. Raises `LaunchError`."""
     if _LIBC.prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) != 0:
-        raise LaunchError(f"subreaper: {os.strerror(ctypes.get_errno())}")
+        raise LaunchError(f"cannot become a child subreaper: {os.strerror(ctypes.get_errno())}")
 
 
 def read_ahead(program: str, path: str, directory: str) -> None:
@@ -95,7 +95,9 @@ def launch(
         os._exit(127)
     os.close(answer)
     ready, _, _ = select.select([report], [], [], LAUNCH_TIMEOUT_S)
-    problem = os.read(report, 4096).decode(errors="replace") if ready else "exec timed out"
+    problem = (
+        os.read(report, 4096).decode(errors="replace") if ready else "the program's start timed out"
+    )
     os.close(report)
     if problem:
         with suppress(ProcessLookupError):
