@@ -1,4 +1,5 @@
-"""Makes pure decisions: a frozen snapshot in, actions and reasons out.
+"""Contains the agent's decision logic, as pure functions.
 
-No I/O, no clock, no randomness.
+The functions take an immutable snapshot of the cluster, and return actions with their reasons. They
+do no I/O, and use neither a clock nor random numbers.
 """

@@ -11,7 +11,7 @@ from reconciler.decide.records import Cause, FenceIntent, Record
 
 @dataclass(frozen=True, slots=True)
 class Reason:
-    """The explanation of one step. It is emitted as the event `name` after the step is taken."""
+    """The explanation of an action, emitted as the event `name` after the action is taken."""
 
     name: str
     fields: tuple[tuple[str, Any], ...] = ()
@@ -49,9 +49,11 @@ class Write:
 
 @dataclass(frozen=True, slots=True)
 class ExecuteFence:
-    """Power off the intent's victim, verify the device's report, and probe the victim's addresses.
+    """An order to fence the server that `intent` names.
 
-    `known` tells whether a device belongs to the victim.
+    The agent powers the server off, verifies the fence device's report, and probes the addresses of
+    the server's groups. `known` has the facts that tell whether a fence device belongs to that
+    server.
     """
 
     intent: FenceIntent
@@ -63,9 +65,9 @@ class ExecuteFence:
 
 @dataclass(frozen=True, slots=True)
 class PrepareFence:
-    """Open the session to this server's fence device in advance.
+    """An order to connect to a server's fence device before a fence is needed.
 
-    With `look_again_s`, also poll the power state at that interval.
+    If `look_again_s` is set, the agent also polls the power state at that interval.
     """
 
     server: str
@@ -91,7 +93,7 @@ class ProbeAddresses:
 
 @dataclass(frozen=True, slots=True)
 class AskMembers:
-    """Find out which voting members of the store answer right now."""
+    """An order to find out which voting etcd members currently respond."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,9 +105,10 @@ class MoveStoreLeader:
 
 @dataclass(frozen=True, slots=True)
 class StretchDeadline:
-    """Extend the dead-man deadline to this monotonic time; 0 ends the extension.
+    """An order to extend the dead-man deadline while the agent is down for maintenance.
 
-    `hold` identifies the request. Sending it again does not move its first deadline.
+    The new deadline is a monotonic time; 0 cancels the extension. `hold` identifies the `agent
+    hold` request. Repeating the same request does not change the deadline that it first set.
     """
 
     hold: str
@@ -114,9 +117,10 @@ class StretchDeadline:
 
 @dataclass(frozen=True, slots=True)
 class ResetSelf:
-    """Reset this machine, because a stop failed.
+    """An order to reset this machine, because a group could not be stopped.
 
-    `tell_first` means that it is safe to wait briefly until the reason is stored.
+    `tell_first` means that it is safe to delay the reset briefly, until its reason is written to
+    the store.
     """
 
     reason: str
@@ -125,7 +129,11 @@ class ResetSelf:
 
 @dataclass(frozen=True, slots=True)
 class ActOnMachine:
-    """Take a final action on this server, once for each `key`, unless there is an `obstacle`."""
+    """An order to apply a final recovery action, such as a reboot, to this server.
+
+    The action is taken once for each `key`. It is not taken if `obstacle` gives a reason against
+    it.
+    """
 
     action: str
     reason: str
@@ -135,7 +143,10 @@ class ActOnMachine:
 
 @dataclass(frozen=True, slots=True)
 class ForgetMachineActions:
-    """Discard this server's final actions up to this time; an operator cleared their count."""
+    """An order to stop counting this server's past final actions, up to the given time.
+
+    It is issued after an operator has cleared the count.
+    """
 
     through_wall: float
 
@@ -166,10 +177,12 @@ class Want(StrEnum):
 class LocalWant:
     """The desired state of one group on this server, at `epoch`.
 
-    STOP applies to every epoch up to that one. `proven` are digests of resources that have started
-    successfully before. `partial` tells whether the rest may run without one of them; see
-    `Ownership`. `cleared` is the last `clear` of the group: a new one triggers a retry at once.
-    `migrate_to` is the target of a live migration; "" if the group has to stop first.
+    STOP applies to `epoch` and to all earlier epochs. `proven` holds the spec digests of resources
+    that have started successfully before. `partial` tells whether the group may run although such a
+    resource fails to start; see `Ownership`.
+
+    `cleared` is the id of the group's last `clear` operation; a new id triggers an immediate retry.
+    `migrate_to` is the target server of a live migration, or "" if the group has to stop first.
     """
 
     want: Want
@@ -185,12 +198,14 @@ class LocalWant:
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """Everything that one decision asks for.
+    """The result of one decision: the writes to the store and the side effects to carry out.
 
-    `writes` go into one transaction that also compares the coordinator key, and `own_writes` each
-    into one of their own. `take_coordinator` puts that key in the same transaction. `after_commit`
-    effects happen only once `writes` are stored. `prepare` maps the groups that may come here next
-    to the reason (`ownership.preparation`).
+    All `writes` are stored in one transaction, which also checks that the coordinator key is
+    unchanged. With `take_coordinator`, that transaction makes this server the coordinator. Each of
+    the `own_writes` gets a separate transaction.
+
+    The `after_commit` effects run only after `writes` are stored. `prepare` maps each group that
+    may soon move to this server to the reason; see `ownership.preparation`.
     """
 
     writes: tuple[Write, ...] = ()

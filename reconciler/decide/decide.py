@@ -1,6 +1,6 @@
-"""The one decision function.
+"""Provides `decide`, which turns a snapshot of the cluster into the actions to take.
 
-It runs the rules in a fixed order; branching by role happens only here.
+It runs the rules in a fixed order. No other module branches on the server's role.
 
 The agent's act loop, the simulator and `clusterctl diff` call it. Equal snapshots give equal
 decisions, byte for byte.
@@ -98,7 +98,11 @@ WRITES_PER_DECISION = 25
 KEYS_OF_GROUPS = 100
 
 Steps = Generator[Decision, None, Decision]
-"""Yields the part of a decision that depends on no group's plan, and returns the whole."""
+"""A decision computed in steps.
+
+The generator yields the part that is independent of the groups' plans, and returns the complete
+decision.
+"""
 
 
 def decide(snapshot: Snapshot, settled: Settled | None = None) -> Decision:
@@ -113,7 +117,11 @@ def decide(snapshot: Snapshot, settled: Settled | None = None) -> Decision:
 
 
 def decide_in_steps(snapshot: Snapshot, settled: Settled | None = None) -> Steps:
-    """Make a decision, yielding before each group is planned. Groups in `settled` are skipped."""
+    """Compute a decision as a generator that yields before it plans each group.
+
+    The generator returns the complete decision. Groups that `settled` lists as needing no action
+    are skipped.
+    """
     snapshot = with_memo(snapshot)
     keys = Keys(snapshot.specs.cluster.metadata.name)
     if settled:
@@ -158,8 +166,8 @@ def _victim(intent: Write | None) -> str | None:
 def decide_locally(snapshot: Snapshot) -> Decision:
     """Return only the part of the decision that concerns this server's own groups.
 
-    It runs on every change, because a grant must not wait for verdicts about other groups. Only
-    this function fills `prepare`.
+    The agent calls this after every change, so that a newly assigned group starts without waiting
+    for decisions about other groups. Only this function fills `Decision.prepare`.
     """
     snapshot = with_memo(snapshot)
     keys = Keys(snapshot.specs.cluster.metadata.name)
@@ -169,9 +177,11 @@ def decide_locally(snapshot: Snapshot) -> Decision:
 
 
 def _as_deputy(snapshot: Snapshot, base: Decision, fencing: FencingPlan) -> Decision:
-    """Challenge a suspected coordinator, and depose it together with the intent to fence it.
+    """Return the decision of a server that suspects the coordinator of having failed.
 
-    While its silence is tolerated it is deposed but not fenced, so that decisions continue.
+    This server first asks the coordinator to prove that it is alive. Without an answer, it takes
+    over the role in the transaction that stores the intent to fence the old coordinator. Within
+    `stallTolerance` it takes over without fencing, so that decisions continue.
     """
     own = base.own_writes + fencing.results + fencing.challenges
     holder = snapshot.coordinator
@@ -243,9 +253,10 @@ def _plan_groups(
     writes: list[Write],
     wake: list[float],
 ) -> Generator[Decision, None, int]:
-    """Add the groups' writes to `writes` and `wake` times, until the transaction is full.
+    """Plan the groups one by one, until the transaction is full.
 
-    Return how many writes it may have.
+    Their writes are appended to `writes`, and the times to decide again to `wake`. Return the
+    maximum number of writes that the transaction may contain.
     """
     keys = Keys(known.specs.cluster.metadata.name)
     planned = Owners(known)  # all groups are planned together: later ones know of earlier grants
@@ -297,10 +308,10 @@ def _with_results(snapshot: Snapshot, results: tuple[Write, ...]) -> Snapshot:
 
 
 def _with_holds(snapshot: Snapshot, writes: tuple[Write, ...]) -> Snapshot:
-    """Return the snapshot including the agent holds that this decision records.
+    """Return the snapshot as it will be once the `agent hold` records in `writes` are stored.
 
-    Otherwise a group that must stop without the agent could be granted together with a hold, and
-    the hold would not protect it.
+    Otherwise one decision could both put a server's agent on hold and give that server a group that
+    stops when the agent is down.
     """
     new = {
         write.record.server: Stored(write.record, write.expected, snapshot.now)
@@ -357,10 +368,10 @@ def _group(
 
 
 def _while_maybe_replaced(case: GroupCase, reason: str) -> GroupPlan:
-    """Restrict a group's plan while the store may have been replaced.
+    """Return a restricted plan for a group, while another store may have replaced this one.
 
-    The group stays with an owner that is present and is granted to no other server. It can be
-    stopped.
+    The group stays with its owner if that server is present. It can be stopped, but it is not given
+    to another server.
     """
     if case.record is not None and _is_here(case.snapshot, case.record):
         plan = unless_paused(case, plan_group(case))
@@ -440,7 +451,11 @@ def _verdict_write(
 
 
 def _loss_warning(verdict: Verdict, stored: Stored[Verdict] | None) -> Reason | None:
-    """Warn once for each additional lost owner. A verdict with reasons keeps its own event."""
+    """Return a warning event if yet another server was lost while it owned the group.
+
+    Return None if the loss was already reported, if too few servers were lost, or if the verdict
+    has reasons and therefore its own event.
+    """
     last = verdict.failures[-1] if verdict.failures else None
     if last is None or verdict.reasons or (stored is not None and last in stored.record.failures):
         return None
@@ -469,9 +484,10 @@ def barrier_reason(snapshot: Snapshot) -> str | None:
 
 
 def _is_here(snapshot: Snapshot, record: Ownership) -> bool:
-    """Return whether heartbeats arrive from the boot that owns the group, ruling out a cold start.
+    """Return whether the group's owner sends heartbeats and has not rebooted since the grant.
 
-    Its session alone proves nothing: it may be left from before a power loss.
+    If so, the cluster is not in a cold start. A session in the store would not prove that, because
+    it may be left from before a power loss.
     """
     if record.owner == snapshot.me:
         return record.boot_id == snapshot.boot_id

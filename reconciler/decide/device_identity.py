@@ -12,10 +12,12 @@ from specs.server import Server, fence_devices
 class Known:
     """The known facts about the fence devices of one server.
 
-    `uuid` is the machine's own UUID, "" if it is not known for every boot that counts. `found` are
-    the GUIDs that devices reported while the machine ran, by what their settings switch. `lying`
-    are devices that reported *off* while it ran. `others` are GUIDs of the other servers, and
-    `foreign` are devices that reported one of them.
+    `uuid` is the machine's UUID, or "" unless it is known for every boot that the fence must cover.
+    Devices are identified by the outlets that they switch. `found` pairs each device with the GUID
+    that it reported while the machine ran.
+
+    `lying` lists devices that reported *off* while the machine ran. `others` lists the GUIDs of the
+    other servers. `foreign` lists devices that reported one of those GUIDs.
     """
 
     uuid: str = ""
@@ -45,9 +47,10 @@ class Known:
 
 
 def typed_guid(level: Mapping[str, Any]) -> str | None:
-    """Return the `guid` of a fence level, or of the first of its devices that has one.
+    """Return the GUID configured for a fence level, or None if there is none.
 
-    A GUID that identifies no machine counts as absent.
+    If the level has no `guid`, the first `guid` among its devices is used. A placeholder GUID that
+    identifies no machine is ignored.
     """
     guids = (str(device.get("guid") or "") for _, device in fence_devices(level))
     return next((guid for guid in guids if not says_nothing(guid)), None)
@@ -61,8 +64,8 @@ def typed_guids(server: Server) -> Iterator[str]:
 
 
 def is_among(guid: str, others: Iterable[str]) -> bool:
-    """Return whether the GUID may belong to one of the others.
+    """Return whether `guid` may identify the same machine as a GUID in `others`.
 
-    A GUID that identifies no machine may be anybody's.
+    A placeholder GUID, which identifies no machine, is assumed to match.
     """
     return says_nothing(guid) or any(same_guid(guid, other) for other in others)

@@ -6,9 +6,9 @@ from specs.spec_set import SpecSet
 
 
 def specs_of(found: SpecSet, revision: int) -> Specs | None:
-    """Return the effective specs: the given set plus the groups that it implies.
+    """Return the given specs together with the groups that are derived from them.
 
-    Return None if the set has no Cluster.
+    Return None if the given specs contain no Cluster object.
     """
     if found.cluster is None:
         return None

@@ -14,15 +14,18 @@ class PathView:
 
 @dataclass(frozen=True, slots=True)
 class PeerView:
-    """One other server as the local heartbeat daemon sees it. Times are CLOCK_MONOTONIC seconds.
+    """The state of another server, as the local heartbeat daemon sees it.
 
-    `suspect`: at least 2 heartbeats missed on all paths (the challenge may start). `silent`: at
-    least K missed on all paths. `heard_at`: newest heartbeat on any path. `sees_silent`: the
-    servers that this peer's own last heartbeat reports as silent. `store`: the state of the peer's
-    store: "quorum", "no-quorum" or "unknown". `agent_alive`: the peer's heartbeat daemon has heard
-    from its agent within the dead-man deadline. `distant`: the peer is no neighbour, so `heard_at`
-    may be old although nothing is missed. `generation`: the store generation that the peer had
-    accepted when it was last heard.
+    Times are CLOCK_MONOTONIC seconds. `heard_at` is the time of the peer's newest heartbeat on any
+    path. `suspect` means that at least 2 heartbeats were missed on all paths, so the peer may be
+    asked to prove that it is alive. `silent` means that the configured number of heartbeats was
+    missed on all paths. `distant` means that the peer is not a heartbeat neighbour, so `heard_at`
+    may be old although nothing was missed.
+
+    The following fields come from the peer's last heartbeat. `sees_silent` lists the servers that
+    the peer considers silent. `store` is the state of its store: "quorum", "no-quorum" or
+    "unknown". `agent_alive` means that its agent contacted its heartbeat daemon within the dead-man
+    deadline. `generation` is the store generation that the peer had accepted.
     """
 
     server: str
@@ -40,22 +43,24 @@ class PeerView:
 
 @dataclass(frozen=True, slots=True)
 class PeersView:
-    """The complete view of the heartbeat daemon at `taken_at`.
+    """The state that the local heartbeat daemon reported at `taken_at`.
 
     `late_ms` is the daemon's worst scheduling delay within the last detection time. `pulse_alive`
-    is false if its next view is overdue. `paused` means that the daemon itself stalled for more
-    than one heartbeat interval.
+    is false if the daemon's next report is overdue. `paused` means that the daemon itself stalled
+    for more than one heartbeat interval.
 
-    `dead_man_s` is the deadline D that the daemon enforces. `proven_at` is the send time of the
-    last lease renewal that it knows of, which outlives the agent. `watchdog_s` is the timeout of
-    the hardware watchdog that it feeds, 0 while none is armed. `holds` means that something here
-    must not outlive D, so the daemon will then stop feeding.
+    `dead_man_s` is the dead-man timeout that the daemon enforces. `proven_at` is the send time of
+    the last lease renewal that the daemon knows of; it survives a restart of the agent.
+    `watchdog_s` is the timeout of the hardware watchdog that the daemon feeds, or 0 while none is
+    armed. `holds` means that a local group must not run past the dead-man deadline, so the daemon
+    will then stop feeding the watchdog.
 
     `condemned` means that the daemon found a poison pill for this boot. `stretch` is the newest
-    `agent hold` that it received, `stretched_until` its end. `asks` means that the daemon needs to
-    know which groups still belong to this server, because it has no two-way contact with a
-    majority, or because something is frozen here. `frozen` are the groups that stay frozen until
-    the store has confirmed them. `thawed_at` tells when other groups were thawed.
+    `agent hold` that it received, and `stretched_until` is the end of that hold. `asks` means that
+    the daemon needs to know which groups still belong to this server, because it has no two-way
+    contact with a majority, or because a group is frozen here. `frozen` are the groups that stay
+    frozen until the store has confirmed that this server owns them. `thawed_at` tells when other
+    groups were thawed.
 
     `self_fencing` means that the daemon lets the watchdog reset this server when it is cut off; it
     is None for a daemon that cannot. `unheard_since` tells since when no majority can have

@@ -1,6 +1,6 @@
-"""Builds every key of the store.
+"""Builds the names of all keys in the store.
 
-No other module does (docs/internals/store-keys.md lists who writes each).
+No other module builds key names. docs/internals/store-keys.md lists who writes each key.
 """
 
 from dataclasses import dataclass
@@ -249,5 +249,5 @@ class Keys:
         return f"{self.root}tokens/{token_id}"
 
     def parse(self, key: str) -> tuple[str, ...]:
-        """Split the path below the cluster's root: ('run', 'groups', 'web')."""
+        """Split a key into its parts below the cluster's prefix, e.g. ('run', 'groups', 'web')."""
         return tuple(key.removeprefix(self.root).split("/"))

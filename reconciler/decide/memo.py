@@ -16,7 +16,10 @@ _Answer = TypeVar("_Answer")
 
 
 def with_memo(snapshot: Snapshot) -> Snapshot:
-    """Return an equal snapshot with a cache. Its tables must not change while it is used."""
+    """Return a copy of the snapshot that caches the results of memoized functions.
+
+    The snapshot's tables must not change while the copy is in use.
+    """
     if snapshot.memo is None:
         snapshot = replace(snapshot)
         object.__setattr__(snapshot, "memo", {})
@@ -24,7 +27,10 @@ def with_memo(snapshot: Snapshot) -> Snapshot:
 
 
 def give_answer(snapshot: Snapshot, rule: Callable[[Snapshot], _Answer], answer: _Answer) -> None:
-    """Put a result that the caller has kept up to date into the cache of a memoized rule."""
+    """Store `answer` in the snapshot's cache as the result of the memoized function `rule`.
+
+    The caller is responsible for `answer` being up to date.
+    """
     if snapshot.memo is not None:
         snapshot.memo[rule, ()] = answer
 
@@ -32,7 +38,10 @@ def give_answer(snapshot: Snapshot, rule: Callable[[Snapshot], _Answer], answer:
 def memoized(
     rule: Callable[[Snapshot, *_Arguments], _Answer],
 ) -> Callable[[Snapshot, *_Arguments], _Answer]:
-    """Compute a pure rule once in each decision. Callers must not change its answer."""
+    """Decorate a pure function so that it is computed only once per decision.
+
+    Callers must not modify the cached result.
+    """
 
     @wraps(rule)
     def ask(snapshot: Snapshot, /, *arguments: *_Arguments) -> _Answer:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Obstacle:
-    """The reason why something cannot be done now. `passes` means that it may be transient."""
+    """The reason why an action is not possible now. `passes` is true if waiting may help."""
 
     text: str
     passes: bool

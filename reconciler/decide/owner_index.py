@@ -20,9 +20,9 @@ class OwnerIndex:
         self._releases: Changes[str, Stored[Release]] = Changes()
 
     def follow(self, snapshot: Snapshot) -> set[str]:
-        """Update the index and the cached rules about owners.
+        """Update the index from the snapshot, and cache the results that are derived from it.
 
-        Return the groups that have changed.
+        Return the groups whose ownership records have changed.
         """
         ownerships = self._ownerships.take(snapshot.ownerships)
         for name, before in ownerships.items():

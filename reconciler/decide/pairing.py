@@ -9,10 +9,10 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Pairing:
-    """The facts that one group of a pair needs about the other.
+    """Links a hybrid disk's main group and its derived standby group to each other.
 
-    `follows` means that this is the derived one. `sites` maps the names of both server groups to
-    their servers.
+    Each of the two groups has one `Pairing`. `follows` is true for the standby group. `sites` maps
+    the names of both server groups to their servers.
     """
 
     partner: str

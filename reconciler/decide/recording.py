@@ -17,7 +17,10 @@ _INPUTS = tuple(field.name for field in fields(Snapshot) if field.init and field
 
 
 def detached(snapshot: Snapshot) -> Snapshot:
-    """Return an independent copy. An agent's snapshot shares tables that change at any await."""
+    """Return an independent copy of the snapshot.
+
+    The agent's own snapshot refers to shared tables, which can change at any `await`.
+    """
     values = ((name, getattr(snapshot, name)) for name in _INPUTS)
     tables: dict[str, Any] = {name: dict(one) for name, one in values if isinstance(one, Mapping)}
     return replace(snapshot, **tables)
@@ -50,9 +53,10 @@ def _adapters() -> dict[str, tuple[bool, TypeAdapter[Any]]]:
 
 
 def dump_actions(decision: Decision) -> dict[str, Any]:
-    """Return what the decision writes, by key, and what else it does.
+    """Serialise a decision: its writes by key, and its other actions.
 
-    Defaults are left out, so that a version with more fields can be compared.
+    Fields with default values are omitted, so that the output stays comparable with that of a
+    version that has more fields.
     """
     found: dict[str, Any] = {
         write.key: write.record and write.record.model_dump(mode="json", exclude_defaults=True)

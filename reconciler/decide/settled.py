@@ -2,8 +2,8 @@
 
 A group is settled if it runs on a healthy server, no other group or server can make it move, and
 its last plan was empty. It is planned again when one of its inputs changes, and after `TRUST_S` in
-any case. Leaving a group out can only delay a write: it never grants anything. A rule that
-moves a healthy group for a new reason adds its input here.
+any case. Leaving a group out can only delay a write: it never grants anything. When you add a rule
+that moves a healthy group, add the rule's inputs to this module.
 """
 
 from typing import Any
@@ -26,7 +26,7 @@ TRUST_S = 5.0
 
 
 class Settled:
-    """The settled groups of one coordinator, carried from one decision to the next."""
+    """Remembers between decisions which groups need no action from the coordinator."""
 
     def __init__(self) -> None:
         self._specs: Specs | None = None
@@ -40,11 +40,17 @@ class Settled:
         self._statuses: Changes[tuple[str, str], GroupStatus] = Changes()
 
     def follow_owners(self, snapshot: Snapshot) -> None:
-        """Begin a decision: update the cached `owned_by` from the changed ownership records."""
+        """Update the cached groups of each owner from the changed ownership records.
+
+        Call this at the start of a decision.
+        """
         self._open |= self._owners.follow(snapshot)
 
     def unsettled(self, snapshot: Snapshot) -> list[str]:
-        """Unsettle the groups whose inputs changed, and return all groups to plan, in order."""
+        """Return the groups that this decision must plan, in planning order.
+
+        A group whose inputs have changed is no longer treated as settled.
+        """
         statuses, groups = self._statuses.take(snapshot.group_status), snapshot.specs.groups
         both = (*statuses.values(), *map(snapshot.group_status.get, statuses))
         common = (snapshot.unreadable, snapshot.store_life, losses(snapshot))
@@ -76,7 +82,7 @@ class Settled:
         )
 
     def note(self, case: GroupCase, plan: GroupPlan) -> None:
-        """Record that a group's plan led to no write."""
+        """Mark the group as settled, if its plan is empty and nothing else is likely to move it."""
         snapshot, name, owner = case.snapshot, case.name, case.owner
         if owner is None or plan != _NOTHING or availability(snapshot, owner) is not None:
             return
@@ -92,7 +98,7 @@ _NOTHING = GroupPlan()
 
 
 def _stands_alone(case: GroupCase) -> bool:
-    """Return whether only the group's own records and its owner can make it move."""
+    """Return whether the group's placement depends only on its own records and on its owner."""
     specs, name = case.snapshot.specs, case.name
     if name in specs.pairings or name in specs.relations.leader or name in specs.relations.apart:
         return False

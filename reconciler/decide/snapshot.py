@@ -1,7 +1,7 @@
 """Defines the immutable input of every decision: stored records, heartbeats, local state, time.
 
-Times named `now`, `*_at` and `*_until` are CLOCK_MONOTONIC seconds of this server. `*_wall` is only
-for people and for windows of hours.
+Times named `now`, `*_at` and `*_until` are CLOCK_MONOTONIC seconds of this server. Times named
+`*_wall` are wall-clock times, used only for display and for periods of hours.
 """
 
 import hashlib
@@ -71,7 +71,7 @@ class Stored(Generic[R]):
 
 @dataclass(frozen=True)
 class Specs:
-    """The spec objects of the head revision, by name.
+    """The spec objects of the latest revision, by name.
 
     The class has no slots, because each decision caches results in it.
     """
@@ -101,7 +101,7 @@ class Specs:
 
     @cached_property
     def expiries(self) -> Mapping[str, Expiry]:
-        """The groups that accept the proof `expired`, and from which servers."""
+        """Maps each group that accepts the proof `expired` to the conditions for that proof."""
         found = (
             (name, expiry_of(group.spec, self.resources_of(name).values()))
             for name, group in self.groups.items()
@@ -110,7 +110,7 @@ class Specs:
 
     @cached_property
     def promises_needed(self) -> frozenset[tuple[str, Expiry]]:
-        """The servers that may run a group which relies on self-fencing, each with its expiry."""
+        """The (server, expiry) pairs of servers that may run a group relying on self-fencing."""
         return frozenset(
             (server, expiry)
             for name, expiry in self.expiries.items()
@@ -184,10 +184,7 @@ class Specs:
         return {}
 
     def digest_of(self, group: str) -> str:
-        """Return a short digest of the specs of the group and its resources.
-
-        It changes when somebody changes them.
-        """
+        """Return a short digest of the specs of the group and its resources, to detect changes."""
         if group not in self._digests:
             parts = [resource_digest(r) for r in self.resources_of(group).values()]
             if (own := self.groups.get(group)) is not None:
@@ -199,7 +196,8 @@ class Specs:
 def resource_digest(resource: Resource) -> str:
     """Return a short digest of a resource's name and spec.
 
-    Defaults do not count, so that agents of two versions agree.
+    Fields with default values are ignored, so that agents of different versions get the same
+    digest.
     """
     text = resource.spec.model_dump_json(exclude_defaults=True)
     return _digest(f"{resource.metadata.name}\n{resource.spec.type}\n{text}")
@@ -222,14 +220,16 @@ class StoreMember:
 
 @dataclass(frozen=True, slots=True)
 class LocalGroup:
-    """What runs of a group on this server.
+    """The state of a group on this server.
 
-    `phase` is OFFLINE only after every resource was observed stopped. `failure` is set when this
-    epoch was given up, with `spec`, the digest of the specs that failed. `stuck` tells why a
-    resource could not be stopped; `stuck_untried` means that no stuck resource ever ran, or that
-    this boot has started nothing of the group. `left` are resources that never ran and were left
-    behind when the rest was stopped. `fails_everywhere` means that no other server can help with
-    the failure. `migrated_to` is the server to which all that ran was copied.
+    `phase` is OFFLINE only after every resource was observed stopped. `failure` is set if the group
+    has failed at this epoch, and `spec` is then the digest of the specs that failed.
+    `fails_everywhere` means that the group would also fail on every other server.
+
+    `stuck` tells why a resource could not be stopped. `stuck_untried` means that no stuck resource
+    ever ran, or that nothing of the group was started since the server booted. `left` lists
+    resources that never ran and were skipped when the rest was stopped. `migrated_to` is the server
+    to which all running resources were live-migrated.
     """
 
     group: str
@@ -275,7 +275,7 @@ class OwnSession:
 
 @dataclass(frozen=True, slots=True)
 class KnownStore:
-    """The identity, generation and revision of the store that this server last used; on disk."""
+    """The id, generation and revision of the store that this server last used, saved on disk."""
 
     store_id: str
     generation: int
@@ -284,9 +284,9 @@ class KnownStore:
 
 @dataclass(frozen=True, slots=True)
 class PastAction:
-    """A final action that this server took on itself, kept on disk.
+    """A final action, such as a reboot, that this server applied to itself; saved on disk.
 
-    `key` is the group's epoch that caused it, "" for a monitor.
+    `key` identifies the group and epoch that caused the action. It is "" if a monitor caused it.
     """
 
     action: str
@@ -297,7 +297,7 @@ class PastAction:
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """Everything that a decision may look at.
+    """The complete input of a decision: stored records, heartbeats, local state and the time.
 
     `fresh_at` is when the cache last heard from the store. `stood_still_at` is when this server,
     its agent or its heartbeat daemon was last found to have been paused. `absent_since` tells when
@@ -310,12 +310,14 @@ class Snapshot:
     not be taken for absent.
 
     `system_uuid` is the UUID of this machine's firmware, "" without one. `local_power_ons` maps the
-    servers that this one has switched on to the time of the fence before. `local_prepared` are
-    the groups of other servers that this one has prepared for. `handed_over` maps each
-    asynchronous mirror whose last writes this agent saw reach the other side to the epoch of then.
+    servers that this one has switched on to the time of the preceding fence. `local_prepared` are
+    the groups of other servers that this one has prepared for. `handed_over` maps each asynchronous
+    mirror whose last writes this agent saw reach the other side to the epoch at which that
+    happened.
 
-    `suspected_at` and `deaf_at` tell since when this server has missed another one, or has heard
-    that it hears no majority. `read_off_at` is when a server's own fence device last read *off*.
+    `suspected_at` and `deaf_at` tell since when this server has missed a peer's heartbeats, and
+    since when a peer has reported that it hears no majority. `read_off_at` is when a server's own
+    fence device last read *off*.
     """
 
     now: float

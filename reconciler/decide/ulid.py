@@ -8,7 +8,7 @@ RANDOM_BYTES = 10
 
 
 def ulid(wall: float, randomness: bytes) -> str:
-    """Return 26 characters that sort by time.
+    """Return a ULID, a 26-character id that sorts by time.
 
     `wall` is in seconds since 1970, `randomness` exactly 10 bytes. Raises `ValueError` if the time
     does not fit into 48 bits of milliseconds or the randomness has another length.

@@ -1,5 +1,5 @@
-"""Fencing: which server to power off, who does it, and what the device's response proves.
+"""Decides which server to fence, which server fences it, and whether the fence succeeded.
 
-Imports `servers` and `ownership`. Begin with `plan`; `execution` runs on the server that sends the
-command.
+This package imports `servers` and `ownership`. Start reading at `plan`. The module `execution` runs
+on the server that sends the power-off command.
 """

@@ -1,6 +1,6 @@
-"""Schedules fence attempts: the next executor, the fence level, and the time of a retry.
+"""Chooses the executing server, the fence level and the time of each fence attempt.
 
-Each online server tries each level once without delay; after that, retries back off.
+Each online server tries each level once without delay. After that, retries use a backoff.
 """
 
 from reconciler.decide.servers.membership import (
@@ -20,9 +20,9 @@ MAX_DOUBLINGS = 16
 
 
 def executors(snapshot: Snapshot, victim: str) -> list[str]:
-    """Return the servers that can fence the victim, which is never the victim itself.
+    """Return the servers that can fence `victim`; the victim itself is never among them.
 
-    This server comes first, because its session to the device is already open.
+    This server comes first, because it is already connected to the fence device.
     """
     others = [
         name
@@ -45,7 +45,10 @@ def _failed_attempts(snapshot: Snapshot, victim: str) -> int:
 
 
 def failures(snapshot: Snapshot, victim: str) -> int:
-    """Return how many attempts have failed since the server was last heard and in session."""
+    """Return how many attempts to fence `victim` have failed since it was last known alive.
+
+    Alive means that it sent heartbeats and had a session in the store.
+    """
     peer = snapshot.peers.peers.get(victim)
     failed = _failed_attempts(snapshot, victim)
     if not failed or peer is None or peer.heard_at is None or session_of(snapshot, victim) is None:
@@ -79,9 +82,10 @@ def retry_at(snapshot: Snapshot, victim: str) -> float:
 
 
 def is_tried(snapshot: Snapshot, victim: str, since: int) -> bool:
-    """Return whether fencing has succeeded or been exhausted since this store revision.
+    """Return whether fencing `victim` has succeeded or finally failed after revision `since`.
 
-    It is exhausted when every server that can reach the device has failed on every level.
+    It has finally failed when every server that can reach the fence device has failed on every
+    fence level.
     """
     fence = snapshot.fences.get(victim)
     if fence is None or fence.mod_revision <= since:

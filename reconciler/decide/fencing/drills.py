@@ -8,16 +8,16 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def drilled(snapshot: Snapshot, server: str) -> bool:
-    """Return whether a drill of this server is running.
+    """Return whether a fence drill of the server is running.
 
-    It is then switched on again, whatever its `afterFence` says.
+    After a drill the server is always powered on again, regardless of its `afterFence` setting.
     """
     stored = snapshot.drills.get(server)
     return stored is not None and stored.record.is_running
 
 
 def drills_asked(snapshot: Snapshot) -> list[str]:
-    """Return the servers whose drill has not ended, whether it has begun or not."""
+    """Return the servers for which a fence drill is requested or running."""
     return sorted(
         stored.record.target.removeprefix("server/")
         for stored in snapshot.operations.values()
@@ -26,7 +26,10 @@ def drills_asked(snapshot: Snapshot) -> list[str]:
 
 
 def why_in_use(snapshot: Snapshot, server: str) -> Advice | None:
-    """Explain why the server is still in use, with advice; None for a drained server."""
+    """Explain why the server is still in use, and what the operator can do about it.
+
+    Return None if the server is drained.
+    """
     cordon = cordon_of(snapshot, server)
     if cordon is None:
         return Advice(f"{server} is not drained", f"clusterctl drain {server}")

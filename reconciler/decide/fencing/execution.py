@@ -1,7 +1,8 @@
-"""Decides which fence intent this server executes, and whether a power-off report is a proof.
+"""Executes the fence intent assigned to this server, and validates the power-off report.
 
-Invariants: an intent is executed once, while it is valid, by the incarnation that it names; its
-result never revokes a proof; a report that any evidence contradicts is not a proof.
+Invariants: an intent is executed only once, only while it is valid, and only by the agent
+incarnation that it names. Its result never revokes an earlier proof that a server is off. A
+power-off report is not a proof if any evidence contradicts it.
 """
 
 from collections.abc import Sequence
@@ -44,7 +45,10 @@ JUST_ASKED_S = 1.0
 
 
 def execution(snapshot: Snapshot, keys: Keys) -> tuple[tuple[Write, ...], tuple[Effect, ...]]:
-    """Run the intent that names this server, then record its result."""
+    """Return the (writes, effects) for the fence intent that is assigned to this server.
+
+    The effect executes the fence. Once the fence has a result, the writes store that result.
+    """
     slot = _own_intent(snapshot)
     if slot is None:
         return (), ()
@@ -65,10 +69,10 @@ def execution(snapshot: Snapshot, keys: Keys) -> tuple[tuple[Write, ...], tuple[
 
 
 def claims(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
-    """Claim another server's fence intent by rewriting it, before executing it.
+    """Return the write by which this server accepts a fence that another server assigned to it.
 
-    The intent may have been delayed. Its validity counts from the claim; for this server, from
-    before the claim was sent.
+    The intent may have arrived late, so it is rewritten before it is executed. Its validity period
+    then starts at that write. This server measures the period from just before it sends the write.
     """
     slot = _own_intent(snapshot)
     if slot is None or slot.record.counts_from is not None or named_in_slot(snapshot, snapshot.me):
@@ -84,7 +88,7 @@ def claims(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
 
 
 def _own_intent(snapshot: Snapshot) -> Stored[FenceIntent] | None:
-    """Return the open intent that names this incarnation of this agent."""
+    """Return the open fence intent assigned to this agent's current session, or None."""
     slot, own = snapshot.fence_slot, snapshot.own_session
     if slot is None or slot.record.closed or slot.record.executor != snapshot.me:
         return None
@@ -95,7 +99,7 @@ def _own_intent(snapshot: Snapshot) -> Stored[FenceIntent] | None:
 
 
 def _called_off(snapshot: Snapshot, slot: Stored[FenceIntent]) -> str:
-    """Explain why an unclaimed intent is no longer needed. No command was sent for it."""
+    """Explain why a fence that has not started is no longer needed; "" if it is still needed."""
     if slot.record.counts_from is not None or snapshot.now >= slot_end(slot):
         return ""
     return needless(snapshot, slot.record)
@@ -206,9 +210,10 @@ def _proven_meanwhile(snapshot: Snapshot, intent: FenceIntent) -> bool:
 
 
 def still_proven(snapshot: Snapshot, server: str, anew: tuple[str, ...]) -> dict[str, FenceOutcome]:
-    """Return the proofs that the next fence record must carry over from the stored one.
+    """Return the proofs that the server's next fence record must copy from the stored record.
 
-    These are the proofs that it does not repeat, for boots that something still depends on.
+    The result maps a boot id to the outcome that proved that boot ended. It includes only boots
+    that are still referenced in the store and that the new record (`anew`) does not cover.
     """
     stored = snapshot.fences.get(server)
     if stored is None:
@@ -258,9 +263,10 @@ def _abandoned(intent: FenceIntent) -> Reason:
 
 
 def ends_all(boot_id: str | None, covers: tuple[str, ...], newest: str | None) -> bool:
-    """Return whether ending this boot (None: cutting the power) ended all covered boots.
+    """Return whether the end of boot `boot_id` implies that all boots in `covers` have ended.
 
-    Of several boots, only the session's is known to be the newest; older ones ended with it.
+    A `boot_id` of None stands for a power cut, which ends every boot. If `covers` has several
+    boots, `boot_id` must be the `newest` one, which is the boot of the server's session.
     """
     if boot_id is None:
         return True
@@ -268,9 +274,9 @@ def ends_all(boot_id: str | None, covers: tuple[str, ...], newest: str | None) -
 
 
 def delay_s(specs: Specs, server: str) -> float:
-    """Return how late the last heartbeat of a server may arrive.
+    """Return the maximum delay, in seconds, with which a server's heartbeat may arrive.
 
-    A heartbeat disk is read in rounds, and a serial line is slow.
+    Delays occur because a heartbeat disk is polled and a serial line is slow.
     """
     usual = specs.timing.heartbeat_interval
     paths = specs.cluster.spec.heartbeat_paths
@@ -288,10 +294,11 @@ def time_to_silence_s(specs: Specs, server: str) -> float:
 def ask_member_for_s(
     specs: Specs, intent: FenceIntent, members: Sequence[StoreMember], now: float
 ) -> float:
-    """Return how long to wait for the victim's etcd member to contradict a power-off report.
+    """Return how many seconds to wait for the fenced server's etcd member to respond.
 
-    After a crash the member has just failed to answer, so the result is 0. Later attempts wait
-    longer, because otherwise one late answer would turn a false report into a proof.
+    A response would disprove the fence device's power-off report. After a crash the member has just
+    failed to respond, so the result is 0. Later attempts wait longer, so that a slow response does
+    not let a false report pass as a proof.
     """
     if intent.attempt > 1:
         return REPEATED_ASK_FACTOR * specs.timing.challenge_timeout
@@ -306,10 +313,11 @@ def member_runs_on(server: str, members: Sequence[StoreMember]) -> bool:
 
 
 def not_wanted(intent: FenceIntent, peers: PeersView, latest: float = float("inf")) -> str | None:
-    """Explain why the power-off command must not be sent; checked right before sending it.
+    """Explain why the power-off command must not be sent; None if it may be sent.
 
-    A server that is fenced for silence must still be silent for this server, and must not have been
-    heard after `latest`. So a fence that began early on evidence only reads the power state.
+    This is checked right before sending. A server that is fenced for missing heartbeats must still
+    be silent, and its last heartbeat must not be later than `latest`. A fence that started early,
+    because the server appeared to be off, therefore only reads the power state.
     """
     peer = peers.peers.get(intent.victim)
     if intent.reason != FenceReason.SILENT or peer is None:
@@ -339,11 +347,12 @@ def judge_power_off(
     answered: dict[str, str],
     member_answers: bool,
 ) -> tuple[FenceOutcome, str]:
-    """Judge a fence device's report by everything else that is known.
+    """Check a fence device's report against other evidence, and return (outcome, message).
 
-    `expected_guid` is the GUID that the device must report, typed or found. `identified` means that
-    the device surely belongs to the victim. `answered` maps an address of the victim's groups to
-    the MAC that still answers for it. `member_answers` means that its etcd answered afterwards.
+    `expected_guid` is the configured or discovered GUID that the device must report. `identified`
+    means that the device certainly belongs to the victim. `answered` maps each address of the
+    victim's groups that still responds to its MAC address. `member_answers` means that the victim's
+    etcd member responded after the power-off.
     """
     if not after_off:
         return FenceOutcome.FAILED, "the device still reports power on after the power-off command"

@@ -20,11 +20,11 @@ from specs.guid import same_guid, says_nothing
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """The result of a fence device's self-test: its outlets, its GUID, and whether it read *on*.
+    """The result of testing a fence device: its outlets, its GUID and the power state it read.
 
-    `ran` means that its server was certainly running then, in an identified boot. `belongs_to` is
-    the other server whose GUID it reported. `drilled` means that the machine was power-cycled by a
-    device that reported this GUID.
+    `ran` means that the device's server was certainly running during the test, on a known machine.
+    `belongs_to` names another server if the device reported that server's GUID. `drilled` means
+    that a device with this GUID power-cycled the machine in a fence drill.
     """
 
     outlets: str
@@ -36,7 +36,7 @@ class Finding:
 
 
 def own_identity(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
-    """Store once per boot on which machine this server runs."""
+    """Return the write that records which machine this server runs on, once per boot."""
     me, own = snapshot.me, snapshot.own_session
     if own is None or not session_proven(snapshot) or me not in snapshot.specs.servers:
         return ()
@@ -66,7 +66,11 @@ def own_identity(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
 
 
 def known(snapshot: Snapshot, server: str, covers: Iterable[str] = ()) -> Known:
-    """Return what is known of the server's devices, for a fence that must end these boots."""
+    """Return the known facts about the server's fence devices.
+
+    The machine's UUID and the discovered GUIDs are included only if all boots in `covers` ran on
+    that machine.
+    """
     others = tuple(_guids_of_others(snapshot, server))
     stored = snapshot.identities.get(server)
     if stored is None:
@@ -83,7 +87,7 @@ def known(snapshot: Snapshot, server: str, covers: Iterable[str] = ()) -> Known:
 
 
 def learnt(identity: Identity, finding: Finding, by: str, wall: float) -> Identity | None:
-    """Return the server's identity after a self-test of a fence device; None if unchanged."""
+    """Return `identity` updated with the result of a fence device test; None if unchanged."""
     if not finding.ran or finding.reads_on is None:
         return None
     before = identity.device(finding.outlets)
@@ -96,10 +100,11 @@ def learnt(identity: Identity, finding: Finding, by: str, wall: float) -> Identi
 
 
 def _device(identity: Identity, finding: Finding, before: KnownDevice | None) -> KnownDevice | None:
-    """Return the record to keep about the device; None if it reported nothing.
+    """Return the record to store for a tested fence device; None if there is nothing to store.
 
-    A device that reported the right GUID once and now reports another one stays bound to the right
-    one: its address was given to another machine, which must not be switched off by mistake.
+    If a device once reported the right GUID and now reports another, the record keeps the right
+    GUID. The device's address then belongs to another machine, which must not be powered off by
+    mistake.
     """
     guid = finding.guid or ""
     drilled = before is not None and before.drilled
@@ -121,7 +126,7 @@ def _device(identity: Identity, finding: Finding, before: KnownDevice | None) ->
 
 
 def is_drilled(drill: Drill | None, identity: Identity, guid: str | None) -> bool:
-    """Return whether this machine went off and on again with the device that reports this GUID."""
+    """Return whether a fence drill power-cycled this machine through a device with this GUID."""
     if drill is None or not drill.passed or guid is None or says_nothing(guid):
         return False
     return same_guid(drill.guid, guid) and drill.uuid == identity.uuid
@@ -133,7 +138,10 @@ def is_its_own(identity: Identity, guid: str) -> bool:
 
 
 def owner_of(guid: str, identities: Mapping[str, Identity], besides: str) -> str:
-    """Return another server whose machine has this GUID; "" if none, or if this one has it too."""
+    """Return the name of the server whose machine has this GUID.
+
+    Return "" if no server has it, or if the server `besides` has it.
+    """
     if besides in identities and is_its_own(identities[besides], guid):
         return ""
     owners = (name for name, found in sorted(identities.items()) if is_its_own(found, guid))

@@ -15,8 +15,8 @@ MAX_PILL_S = 300.0
 def levels_in_force(specs: Specs, server: str) -> tuple[dict[str, Any], ...]:
     """Return the server's fence levels with their effective timeouts.
 
-    A poison pill waits for the watchdog, so where `stallTolerance` extends the watchdog's timeout,
-    the pill gets the additional time.
+    Fencing by poison pill waits for the server's watchdog. If `stallTolerance` extends the
+    watchdog's timeout, the timeout of such a level is extended by the same amount.
     """
     found = specs.servers.get(server)
     if found is None or found.spec.fencing is None:

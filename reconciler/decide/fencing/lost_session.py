@@ -12,11 +12,12 @@ from specs.rules.timing_rules import STORE_CALL_S
 
 @memoized
 def deserting(snapshot: Snapshot) -> list[str]:
-    """Return the owners that send heartbeats but lost the session that one of their groups needs.
+    """Return the servers that send heartbeats but lost a store session that their groups need.
 
-    A group needs it under `onStoreLoss: stop`, or if its owner hears too few other servers and
-    therefore stops its groups. A new boot is left out: it runs nothing of the group, and reports
-    that itself.
+    A group needs its owner's session under `onStoreLoss: stop`. It also needs the session if the
+    owner hears too few other servers, because the owner then stops its groups.
+
+    A server that has rebooted is left out: it runs nothing of the group, and reports that itself.
     """
     away = (name for name in snapshot.peers.peers if session_of(snapshot, name) is None)
     if all(standing(snapshot, name) is not Standing.STORE_ISOLATED for name in away):
@@ -39,7 +40,10 @@ def deserting(snapshot: Snapshot) -> list[str]:
 
 
 def is_back(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the agent reaches the store again, and only the fence blocks its session."""
+    """Return whether the server's agent is connected to the store again.
+
+    In that case only the pending fence keeps the agent from creating a session.
+    """
     peer = snapshot.peers.peers.get(server)
     well = peer is not None and bool(peer.agent_alive) and peer.store == "quorum"
     return well and not is_deaf(snapshot, server)
@@ -48,11 +52,11 @@ def is_back(snapshot: Snapshot, server: str) -> bool:
 def deserted_at(snapshot: Snapshot, server: str) -> float:
     """Return the deadline by which the server should have created a new session.
 
-    A healthy agent notices the loss at once or at its next renewal, and one renewal may be lost:
-    etcd can end the sessions of all servers.
+    etcd can end the sessions of healthy servers, too. A healthy agent notices that by its next
+    lease renewal, and the deadline allows for one lost renewal.
 
-    If this agent did not see the session end, it started later than that. All agents may have been
-    restarted at once, so each gets the time to come back.
+    If this agent started after the session ended, all agents may have been restarted together. The
+    deadline then also allows for an agent's restart.
     """
     timing, since = snapshot.specs.timing, snapshot.absent_since.get(server)
     if since is not None:

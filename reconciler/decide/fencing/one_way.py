@@ -39,7 +39,10 @@ def deaf_owners(snapshot: Snapshot) -> list[str]:
 
 
 def deaf_challenges(snapshot: Snapshot, keys: Keys) -> list[Write]:
-    """Write a new challenge for each owner that hears no majority and has no recent challenge."""
+    """Return writes that ask each owner which hears no majority to prove that it is alive.
+
+    An owner that was asked recently is skipped.
+    """
     writes = []
     for server in deaf_owners(snapshot):
         stored = snapshot.challenges.get(server)
@@ -53,12 +56,15 @@ def deaf_challenges(snapshot: Snapshot, keys: Keys) -> list[Write]:
 
 
 def cut_off(snapshot: Snapshot) -> list[str]:
-    """Return the owners that did not answer in time."""
+    """Return the owners that hear no majority and did not answer their challenge in time."""
     return [s for s in deaf_owners(snapshot) if snapshot.now >= answer_due(snapshot, s)]
 
 
 def answer_due(snapshot: Snapshot, server: str) -> float:
-    """Return the deadline of the server's challenge; infinite if it answered or was not asked."""
+    """Return the time by which the server must answer its liveness challenge.
+
+    Return infinity if it has answered or was not challenged.
+    """
     challenge, answer = _fresh(snapshot, server), snapshot.answers.get(server)
     if challenge is None or (answer and answer.record.nonce == challenge.record.nonce):
         return float("inf")
@@ -67,7 +73,7 @@ def answer_due(snapshot: Snapshot, server: str) -> float:
 
 
 def is_well(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the server hears a majority again, or has answered."""
+    """Return whether the server hears a majority again, or has answered its liveness challenge."""
     challenge, answer = snapshot.challenges.get(server), snapshot.answers.get(server)
     answered = challenge is not None and answer is not None
     same = answered and answer.record.nonce == challenge.record.nonce  # type: ignore[union-attr]

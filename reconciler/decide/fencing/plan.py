@@ -1,7 +1,8 @@
-"""Plans fencing: challenges suspected servers, and decides when one may be fenced.
+"""Plans fencing: asks suspected servers to prove that they are alive, and fences the rest.
 
-Invariants: one fence at a time; no fence that would lose the store's quorum; none of a server that
-answers or is heard, or whose silence is tolerated; an unanswered or failed fence is never a proof.
+Invariants: only one fence runs at a time. No server is fenced if the store would lose its quorum.
+No server is fenced for silence while it answers, sends heartbeats, or is within its tolerated
+silence. A fence that failed or has no result never proves that a server is off.
 """
 
 from collections.abc import Mapping, Sequence
@@ -58,18 +59,18 @@ from specs.scalars import parse_duration
 POWER_OFF_S = 5.0
 """The power-off timeout for a fence level that sets none."""
 SPARE_S = 5.0
-"""Extra time around the device's command: the claim, the address probe and the report."""
+"""Extra seconds allowed for a fence, to claim it, probe addresses and store the result."""
 CHALLENGE_LEAD_S = 1.0
 MEMBERS_FRESH_S = 1.0
 MEMBERS_ASK_S = 0.3
 POWER_POLL_S = (0.2, 1.0)
 """The minimum and maximum interval for polling the power state of a silent server."""
 LAST_POLL_S = 0.3
-"""No poll starts this shortly before a fence, which would find the device's session in use."""
+"""Power polling stops this many seconds before a fence, so that the device is not busy."""
 
 
 class Suspicion(StrEnum):
-    """Why a server is to be fenced, or is not."""
+    """The state of a server with respect to fencing: why it is, or is not, to be fenced."""
 
     NONE = "none"
     WAITING_FOR_ANSWER = "waiting-for-answer"
@@ -95,10 +96,10 @@ class FencingPlan:
 
 
 def matters(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the server's failure would need fencing.
+    """Return whether the server would have to be fenced if it failed.
 
-    That is so if it has a session, may run something from before a restore, or owns a group that is
-    neither released nor proven stopped.
+    That is the case if it has a session, may still run groups from before a restore of the store,
+    or owns a group that is neither released nor proven stopped.
     """
     session = session_of(snapshot, server)
     return (session is not None and not is_leaving(snapshot, server)) or _may_run(snapshot, server)
@@ -119,7 +120,7 @@ def _may_run(snapshot: Snapshot, server: str) -> bool:
 
 
 def suspicion(snapshot: Snapshot, server: str) -> Suspicion:
-    """Judge another server by its heartbeats and its records in the store."""
+    """Return whether and why another server is to be fenced, from its heartbeats and records."""
     peer = snapshot.peers.peers.get(server)
     if peer is None or not (peer.suspect or peer.silent) or not can_judge(snapshot):
         return Suspicion.NONE
@@ -141,17 +142,20 @@ def _silence_deadline(snapshot: Snapshot, server: str) -> float:
 
 
 def _is_due(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the wait for a silent server is over.
+    """Return whether a silent server has been waited for long enough to fence it.
 
-    Evidence that it is off shortens the wait for one attempt only: if that fails, the device was
-    wrong or the server is on again.
+    If its fence device reads *off*, the first attempt need not wait. If that attempt fails, the
+    reading was wrong or the server is on again, so the full wait applies.
     """
     is_evident = reads_off(snapshot, server) and not failures(snapshot, server)
     return is_evident or snapshot.now >= _silence_deadline(snapshot, server)
 
 
 def _prepare(snapshot: Snapshot, server: str) -> PrepareFence:
-    """Open the session to the fence device, and poll the power state while that can save time."""
+    """Return the order to connect to the server's fence device ahead of a fence.
+
+    The order includes polling the power state as long as that can speed up the fence.
+    """
     whose = known(snapshot, server, boots_of(snapshot, server))
     is_late = snapshot.now >= _silence_deadline(snapshot, server) - LAST_POLL_S
     if is_late or reads_off(snapshot, server) or failures(snapshot, server):
@@ -162,7 +166,7 @@ def _prepare(snapshot: Snapshot, server: str) -> PrepareFence:
 
 
 def _outstanding(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the challenge is current: no heartbeat has arrived since it was stored."""
+    """Return whether the server has a liveness challenge and has sent no heartbeat since."""
     challenge, own = snapshot.challenges.get(server), snapshot.own_session
     if challenge is None or snapshot.now - challenge.seen_at > CHALLENGE_RENEW_S:
         return False
@@ -183,7 +187,10 @@ def _answered(snapshot: Snapshot, server: str) -> bool:
 
 
 def challenge_writes(snapshot: Snapshot, keys: Keys, suspects: Sequence[str]) -> list[Write]:
-    """Write a new challenge for each suspect that has none for this suspicion."""
+    """Return writes that ask each suspected server to prove that it is alive.
+
+    A server that was already asked during the current suspicion is skipped.
+    """
     writes = []
     for server in suspects:
         if _outstanding(snapshot, server) or _is_backing_off(snapshot, server):
@@ -206,21 +213,21 @@ def challenge_writes(snapshot: Snapshot, keys: Keys, suspects: Sequence[str]) ->
 
 
 def _is_backing_off(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the next fence attempt is still in its backoff.
+    """Return whether the next attempt to fence the server is still delayed by the backoff.
 
-    Its challenge is renewed shortly before the backoff ends.
+    Shortly before the backoff ends, the server is asked again to prove that it is alive.
     """
     ahead = snapshot.now + snapshot.specs.timing.challenge_timeout + CHALLENGE_LEAD_S
     return server in snapshot.specs.servers and retry_at(snapshot, server) > ahead
 
 
 def plan_fencing(snapshot: Snapshot, keys: Keys, role: Role, *, cold: bool) -> FencingPlan:
-    """Decide what to do about silent servers.
+    """Return the plan for challenging and fencing servers whose heartbeats have stopped.
 
-    Every role calls this, because any server may have to execute a fence.
+    This runs on every server, whatever its role, because any server may have to execute a fence.
 
-    `cold` means that the startup barrier stands: a server that was never heard may still be
-    booting, and is waited for.
+    `cold` means that the cluster is in a cold start. A server that has not sent a heartbeat yet may
+    then still be booting, so it is waited for.
     """
     results, effects = execution(snapshot, keys)
     if role not in (Role.COORDINATOR, Role.VACANT, Role.DEPUTY):
@@ -358,10 +365,10 @@ def obstacle(snapshot: Snapshot, victim: str) -> Obstacle | None:
 
 
 def _answers_now(snapshot: Snapshot, member: StoreMember) -> bool:
-    """Return whether the etcd member answered recently, after its server was last off or silent.
+    """Return whether the etcd member responded recently, and after its server's last outage.
 
-    Otherwise the second of two fences in a row could count on the member that the first one powered
-    off.
+    An older response does not count. Otherwise a second fence could rely for quorum on the member
+    that the previous fence powered off.
     """
     at = member.answered_at
     if at is None or snapshot.now - at > MEMBERS_FRESH_S:
@@ -373,9 +380,9 @@ def _answers_now(snapshot: Snapshot, member: StoreMember) -> bool:
 
 
 def _members_asked(snapshot: Snapshot, suspects: list[str]) -> bool:
-    """Return whether the etcd members were polled recently, and after the suspicions began.
+    """Return whether the etcd members were polled recently, after all `suspects` went silent.
 
-    An answer from before a crash would make the fence wait for another poll.
+    A poll from before a crash is too old: the fence would have to wait for another poll.
     """
     missed_s = 2 * snapshot.specs.timing.heartbeat_interval
     for member in snapshot.store_members:
@@ -454,9 +461,10 @@ def _depends(
 
 
 def _signs_of_life(snapshot: Snapshot, keys: Keys, victim: str) -> tuple[tuple[str, int], ...]:
-    """Return the records whose change must cancel the fence, with their known revisions.
+    """Return the victim's session and answer keys, each with its current revision.
 
-    The intent may be stored seconds later.
+    The fence intent may be stored seconds after the decision. Its transaction compares these
+    revisions, so that a sign of life in between cancels the fence.
     """
     session, answer = snapshot.sessions.get(victim), snapshot.answers.get(victim)
     return (

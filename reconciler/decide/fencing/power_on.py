@@ -4,8 +4,8 @@ The power-on stays pending in that record until a device confirms it, the server
 or every attempt has failed, so it survives a change of coordinator. Each attempt is counted before
 it is made.
 
-A server that an operator fenced stays off. Nothing is done while an operator's fence is requested,
-or if the spec now says `stay-off`. A drill ends with its server on.
+A server stays off if an operator has fenced it or asked to fence it, or if its spec now says
+`stay-off`. After a fence drill the server is always powered on.
 """
 
 from dataclasses import dataclass
@@ -22,14 +22,17 @@ from reconciler.decide.snapshot import Snapshot, Stored
 
 MAX_TRIES = 5
 OFF_FOR_S = 0.25
-"""The delay before the first attempt, which would compete with the start of the groups."""
+"""The delay before the first power-on attempt, so that it does not slow down the failover."""
 FIRST_BACKOFF_S = 10.0
 """The backoff after the first attempt; it doubles after each further one."""
 
 
 @dataclass(frozen=True, slots=True)
 class PowerOnPlan:
-    """The power-on part of a decision. Its effects run only after `writes` count the attempt."""
+    """The part of a decision that powers fenced servers on again.
+
+    `writes` record each attempt. The effects run only after these writes are stored.
+    """
 
     writes: tuple[Write, ...] = ()
     effects: tuple[Effect, ...] = ()
@@ -39,8 +42,8 @@ class PowerOnPlan:
 def plan_power_on(snapshot: Snapshot, keys: Keys, asked_off: list[str], room: int) -> PowerOnPlan:
     """Plan which fenced servers the coordinator powers on.
 
-    `asked_off` are servers that an operator wants off. `room` is how many writes fit now; the rest
-    follows later.
+    `asked_off` lists the servers that an operator wants to stay off. `room` is the number of writes
+    that still fit into the transaction. Further servers are left to a later decision.
     """
     writes: list[Write] = []
     effects: list[Effect] = []
@@ -79,7 +82,10 @@ def _again_at(stored: Stored[FenceRecord]) -> float:
 def _end(
     snapshot: Snapshot, server: str, stored: Stored[FenceRecord], asked_off: list[str]
 ) -> tuple[Reason | None] | None:
-    """Return the event that ends a pending power-on; None while it is still pending."""
+    """Return None while the server's power-on is still pending, otherwise a 1-tuple.
+
+    The tuple holds the event to emit, or None if the power-on ends without an event.
+    """
     record = stored.record
     fencing = snapshot.specs.servers[server].spec.fencing
     stays_off = fencing is None or fencing.after_fence != "on"
@@ -95,7 +101,7 @@ def _end(
 
 
 def _is_back(snapshot: Snapshot, server: str, record: FenceRecord) -> bool:
-    """Return whether a boot that the fence did not end is running."""
+    """Return whether the server has booted again since the fence in `record`."""
     session, peer = snapshot.sessions.get(server), snapshot.peers.peers.get(server)
     if not record.proves_off and standing(snapshot, server) is not Standing.ONLINE:
         session = None  # that of the boot which a drill may have ended without a proof

@@ -1,7 +1,8 @@
 """Decides when to stop using a silent server's etcd member, before any timeout expires.
 
-Invariants: a server that runs late or hears no majority avoids no member, because it may be the one
-that is cut off; watches leave a member only when all servers agree that its server is silent.
+Invariants: a server that has stalled or hears no majority keeps using all members, because the
+fault may be its own. Watches switch to another member only when all servers agree that the current
+member's server is silent.
 """
 
 from reconciler.decide.servers.membership import agreed_silent, can_judge, hears_majority

@@ -1,4 +1,5 @@
-"""Local decisions: what this server does with its own groups, and when it resets itself.
+"""Decides what this server does with its own groups, and when it resets itself.
 
-Imports all folders but `decide` itself. Begin with `rights`: nothing starts without its permission.
+This package may import all other subpackages of `decide`. Start reading at `rights`, which must
+permit every start of a group.
 """

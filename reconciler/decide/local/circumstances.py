@@ -1,8 +1,8 @@
 """Explains why a group starts or stops here, and builds the environment for its scripts.
 
-Script drivers call it through `plugin.Place`, as do standby scripts and recoveries of monitors.
-Each variable also exists under two older names, so that scripts written for other cluster products
-run unchanged.
+It is used, through `plugin.Place`, for script resources, standby scripts and the recovery scripts
+of monitors. Each variable also exists under two older names, so that scripts written for other
+cluster products run unchanged.
 """
 
 from collections.abc import Mapping
@@ -22,13 +22,14 @@ TEXT_LIMIT = 1000
 class Circumstances:
     """The reason why a group starts or stops, and the context that its scripts receive.
 
-    `event` is START, FAILOVER or RECOVER; `factor` says why it stops, if it does. `servers` are
-    those of the group, the preferred ones first. `active_on` is another server, the group's owner,
-    if it reports that the resource is active there. `paused` means that the group is paused.
+    `event` is START, FAILOVER or RECOVER. `factor` is the reason for a stop. `servers` lists the
+    group's servers in order of preference. `active_on` names the group's owner if that is another
+    server and reports the resource as active. `paused` means that the group is paused.
 
-    `receives` is the epoch at which this server gets the group by live migration (0: it does not).
-    `migrated` means that it has come that way, so the copied state is to be resumed. `deleted`
-    means that the specs no longer have the resource. `stall_tolerance` is the Cluster's.
+    `receives` is the epoch at which this server gets the group by live migration, or 0 if it does
+    not. `migrated` means that the group arrived by live migration, so the copied state is to be
+    resumed. `deleted` means that the resource was removed from the specs. `stall_tolerance` is the
+    Cluster's `stallTolerance` setting.
     """
 
     cluster: str = ""
@@ -49,7 +50,7 @@ class Circumstances:
 def circumstances(snapshot: Snapshot | None, group: str, resource: str = "") -> Circumstances:
     """Return why the group is starting or stopping now.
 
-    Without specs or a record, the result is that for a first start.
+    If the specs or the group's ownership record are missing, a first start is assumed.
     """
     if snapshot is None:
         return Circumstances()
@@ -153,7 +154,11 @@ def script_variables(
 
 
 def with_older_names(own: Mapping[str, str], older: Mapping[str, str]) -> dict[str, str]:
-    """Add each variable as CLUSTER_*, CLP_* and ARMS_*, and truncate values that are too long."""
+    """Return a script's environment variables under their current and legacy names.
+
+    Names in `own` get the prefix CLUSTER_. Names in `older` get the prefixes CLP_ and ARMS_. Values
+    that are too long are truncated.
+    """
     given = {f"CLUSTER_{name}": text for name, text in own.items()}
     for prefix in ("CLP", "ARMS"):
         given |= {f"{prefix}_{name}": text for name, text in older.items()}

@@ -1,7 +1,7 @@
-"""Lists the groups that an isolated server may still claim, for its heartbeat daemon.
+"""Lists the groups whose ownership the heartbeat daemon of an isolated server must confirm.
 
-Invariant: a claim holds only if a quorum read, made after the request, finds all of its records
-unchanged. A server that is being fenced claims nothing.
+Invariant: ownership is confirmed only if a quorum read, made after the daemon asked, finds all
+related records unchanged. A server that is being fenced lists no groups.
 """
 
 from collections.abc import Iterable, Mapping
@@ -22,19 +22,21 @@ PILL = "poison-pill"
 
 
 def confirm_within(timing: Timing) -> float:
-    """Return how long groups may run unconfirmed after contact with the other servers is lost.
+    """Return how many seconds groups may keep running after this server becomes isolated.
 
-    That is about as long as the others need to fail them over.
+    Within that time the store must confirm that this server still owns them. The other servers need
+    about as long for a failover.
     """
     return max(SHORTEST_S, 2 * timing.challenge_timeout)
 
 
 def may_freeze(specs: Specs, server: str, group: str) -> bool:
-    """Return whether the group is frozen while this server is isolated and unconfirmed.
+    """Return whether the group must be frozen if the server is isolated and may have lost it.
 
-    Freezing is useless if only this server, an operator or a timeout can reassign the group,
-    because none of them is that quick. A poison pill does not count either: it relies on this
-    server's own watchdog, which cannot report falsely.
+    Freezing guards against a quick takeover by another server. It is not needed if a takeover
+    requires a release by this server, an operator or a timeout, because these take longer. It is
+    not needed for a poison pill either, which relies on this server's own watchdog and cannot
+    report a false success.
     """
     known, here = specs.groups.get(group), specs.servers.get(server)
     if known is None or here is None:
@@ -44,11 +46,11 @@ def may_freeze(specs: Specs, server: str, group: str) -> bool:
 
 
 def may_be_taken_alive(specs: Specs, server: str, group: str) -> bool:
-    """Return whether another server could take the group over while it still runs here.
+    """Return whether another server could take the group over while it still runs on `server`.
 
-    That happens without a proof, or on a false report of a fence device. A hold does not keep such
-    a group on a server that is cut off, even during a pause: the pause can end early without this
-    server learning of it.
+    That can happen if the group requires no proof that its owner has stopped, or if a fence device
+    falsely reports *off*. Such a group is not kept running on an isolated server by an `agent
+    hold`, even in maintenance mode: maintenance mode can end early without that server noticing.
     """
     known, here = specs.groups.get(group), specs.servers.get(server)
     if known is None or here is None:
@@ -57,7 +59,11 @@ def may_be_taken_alive(specs: Specs, server: str, group: str) -> bool:
 
 
 def is_exposed(group: GroupSpec, owner: ServerSpec) -> bool:
-    """Return `may_be_taken_alive` for a group and a server that exist."""
+    """Return whether another server could take the group over while it still runs on `owner`.
+
+    That can happen if the group requires no proof that its owner has stopped, or if it relies on a
+    fence device, whose report may be false.
+    """
     has_device = _has_device(owner.fencing.levels if owner.fencing else ())
     return "none" in group.proofs or ("fenced" in group.proofs and has_device)
 
@@ -75,7 +81,10 @@ class Claim:
 
 
 def claims(snapshot: Snapshot, keys: Keys) -> tuple[Claim, ...]:
-    """Return claims for all groups owned here, in as few requests as the store's limits allow."""
+    """Return the groups that this server owns, with the records that confirm the ownership.
+
+    They are batched into as few `Claim`s as the store's transaction limits allow.
+    """
     me, own = snapshot.me, snapshot.own_session
     session, slot = snapshot.sessions.get(me), snapshot.fence_slot
     fence, life = snapshot.fences.get(me), snapshot.store_life

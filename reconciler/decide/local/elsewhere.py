@@ -13,12 +13,14 @@ from specs.resource import Resource
 
 @dataclass(frozen=True, slots=True)
 class Elsewhere:
-    """The other servers on which the resource `runs`, and those that have not checked yet.
+    """The result of checking whether a resource already runs on other servers.
 
-    `silent` servers have reported nothing since they booted; they may never do, in an older
-    version. `is_new` is false for a resource that came up once; then only `strays` names the
-    servers on which it runs without the cluster. `is_proven` means that it came up with its
-    current spec.
+    `runs` lists the servers on which it runs, and `unknown` those that have not checked yet.
+    `silent` lists servers that have reported nothing since they booted; older agents never report.
+
+    `is_new` is false if the cluster has started the resource before. In that case only `strays` is
+    filled, with the servers on which the resource runs outside the cluster's control. `is_proven`
+    means that the resource has started successfully with its current spec.
     """
 
     runs: tuple[str, ...] = ()
@@ -35,9 +37,10 @@ class Elsewhere:
 
 
 def elsewhere(snapshot: Snapshot | None, resource: str, spec: object = None) -> Elsewhere:
-    """Return what the group's other servers that have a session found about the resource.
+    """Return whether the resource already runs on the group's other servers.
 
-    `spec` is the one that the caller acts on, which may be older than the current one.
+    Only servers with a session are considered. `spec` is the version of the resource's spec that
+    the caller uses, which may be older than the current version.
     """
     found = snapshot.specs.resources.get(resource) if snapshot is not None else None
     if snapshot is None or found is None:
@@ -60,7 +63,10 @@ def elsewhere(snapshot: Snapshot | None, resource: str, spec: object = None) -> 
 
 
 def _was_stopped(snapshot: Snapshot, server: str, resource: Resource) -> bool:
-    """Return whether the server's more frequent check for stray instances finds nothing."""
+    """Return whether the server's stray check shows that the resource does not run there.
+
+    That check runs more often than the readiness check, so its result is newer.
+    """
     report, name, group = snapshot.strays.get(server), resource.metadata.name, resource.spec.group
     if report is None or report.boot_id != snapshot.readiness[server].boot_id:
         return False
@@ -69,10 +75,10 @@ def _was_stopped(snapshot: Snapshot, server: str, resource: Resource) -> bool:
 
 
 def is_proven(snapshot: Snapshot, resource: str, spec: object = None) -> bool:
-    """Return whether the resource has started successfully with `spec` (default: the current one).
+    """Return whether the resource has ever started successfully with `spec`.
 
-    A changed spec may name, by mistake, an address or a program that has nothing to do with the
-    cluster.
+    `spec` defaults to the current spec. An earlier spec does not count, because a changed spec may
+    name the wrong address or program by mistake.
     """
     found = snapshot.specs.resources.get(resource)
     owned = snapshot.ownerships.get(found.spec.group) if found else None
@@ -86,7 +92,10 @@ def is_proven(snapshot: Snapshot, resource: str, spec: object = None) -> bool:
 
 
 def has_run(snapshot: Snapshot, group: str, resource: str) -> bool:
-    """Return whether the resource has ever started. Older coordinators do not record that."""
+    """Return whether the cluster has ever started the resource successfully.
+
+    Coordinators of older versions do not record this information.
+    """
     owned = snapshot.ownerships.get(group)
     if owned is None:
         return False

@@ -12,9 +12,9 @@ _FAULTS = (CauseCode.FAILED, CauseCode.RESTARTED, CauseCode.UNHEALTHY, CauseCode
 def failover_to_here(
     snapshot: Snapshot, group: str, lost_at: float | None
 ) -> FailoverReport | None:
-    """Describe the failover that brought a group online here; nothing for a planned move.
+    """Return a report of the failover that moved the group here; None for a planned move.
 
-    `lost_at` is the last heartbeat of its previous owner.
+    `lost_at` is the time of the previous owner's last heartbeat.
     """
     stored = snapshot.ownerships.get(group)
     if stored is None or stored.record.owner != snapshot.me:
@@ -38,7 +38,7 @@ def failover_to_here(
 def failover_clauses(
     group: str, server: str, report: FailoverReport, single_copies: Sequence[str]
 ) -> list[str]:
-    """Return what happened, why it was safe, and what is still at risk."""
+    """Return the parts of a failover message: what happened, why it was safe, and the risks."""
     source = report.previous_owner
     if report.seconds is None:
         first = f"{group} failed over from {source} to {server}"

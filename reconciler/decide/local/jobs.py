@@ -1,7 +1,8 @@
-"""Decides which tick of a job runs now, and which ones are skipped.
+"""Decides which scheduled run (tick) of a job starts now, and which ticks are skipped.
 
-Invariant: `through_wall` never decreases, and a run is for a tick later than it. The new record is
-stored before the run begins, so no tick runs twice, whatever servers and clocks do.
+Invariant: the job record's `through_wall` never decreases, and only later ticks are run. The
+updated record is stored before the run begins. So no tick runs twice, even after a failover or a
+clock change.
 """
 
 from dataclasses import dataclass
@@ -18,7 +19,7 @@ MAX_COUNTED = 1000
 
 @dataclass(frozen=True, slots=True)
 class JobStep:
-    """A job's next step: the record to store, the `tick` to run then, and the `skipped` count."""
+    """A job's next step: the record to store, the tick to run, and the number of ticks skipped."""
 
     record: JobRecord
     tick: float | None = None
@@ -26,7 +27,7 @@ class JobStep:
 
 
 def rescheduled(record: JobRecord, schedule: str, wall: float) -> JobRecord:
-    """Return the record for a schedule that counts from now on."""
+    """Return the job's record with the given schedule, counting only ticks after `wall`."""
     through = max(record.through_wall, wall)
     later = next_tick(schedule, through) or 0.0
     return record.model_copy(
@@ -35,9 +36,10 @@ def rescheduled(record: JobRecord, schedule: str, wall: float) -> JobRecord:
 
 
 def next_step(record: JobRecord, wall: float, not_before: float) -> JobStep | None:
-    """Return the job's next step; None if nothing is due.
+    """Return the job's next step; None if no scheduled run is due.
 
-    Of all ticks that have passed only the last one runs, unless it is before `not_before`.
+    If several runs are due, only the latest starts. It is skipped too if it was due before
+    `not_before`.
     """
     schedule = record.schedule
     latest = last_tick(schedule, record.through_wall, wall)
@@ -52,7 +54,7 @@ def next_step(record: JobRecord, wall: float, not_before: float) -> JobStep | No
 
 
 def end_of_jobs(snapshot: Snapshot, keys: Keys) -> list[Write]:
-    """Delete the records of jobs that newer specs do not have. The coordinator calls this."""
+    """Return the coordinator's writes that delete the records of jobs removed from the specs."""
     writes = []
     for name, stored in sorted(snapshot.jobs.items()):
         resource, job = snapshot.specs.resources.get(name), stored.record
@@ -63,7 +65,7 @@ def end_of_jobs(snapshot: Snapshot, keys: Keys) -> list[Write]:
 
 
 def _is_active(snapshot: Snapshot, job: JobRecord) -> bool:
-    """Return whether the owner of its group has not stopped the job yet."""
+    """Return whether the owner of the job's group still lists the job in its status."""
     owned = snapshot.ownerships.get(job.group)
     status = snapshot.group_status.get((owned.record.owner or "", job.group)) if owned else None
     return status is not None and any(one.name == job.resource for one in status.resources)

@@ -1,8 +1,10 @@
-"""Decides what a server does to itself as the final action of a monitor or a group.
+"""Decides when a server stops its agent, reboots or shuts down as a final recovery action.
 
-Two limits apply to these actions only: the other servers must be a majority without this one, and
-only so many actions are allowed in a while, reboots included. Neither limits what safety demands:
-the dead-man, the watchdog, and the reset for what cannot be stopped.
+Two limits apply to final actions. The other servers must form a majority without this server. The
+number of actions within a time window is limited, across reboots.
+
+These limits do not apply to safety mechanisms: the dead-man timer, the watchdog, and the reset
+after a failed stop.
 """
 
 from enum import StrEnum
@@ -21,10 +23,10 @@ from specs.scalars import format_duration
 
 
 class MachineAction(StrEnum):
-    """What a server can do to itself.
+    """A final recovery action that a server can apply to itself.
 
-    STOP_AGENT, SHUTDOWN and REBOOT first evacuate the groups, for a limited time; the others do
-    not wait.
+    STOP_AGENT, SHUTDOWN and REBOOT first wait a limited time for the groups to move away. The other
+    actions take effect immediately.
     """
 
     STOP_AGENT = "stop-agent"
@@ -76,9 +78,11 @@ def limit_reached(snapshot: Snapshot) -> str:
 
 
 def plan_machine(snapshot: Snapshot) -> tuple[Effect, ...]:
-    """Return the final actions that are due on this server, and a requested reset of their count.
+    """Return the final actions, such as a reboot, that this server must now apply to itself.
 
-    An action is due for a group that failed too often, most recently on this boot of this server.
+    An action is due when a group has failed too often, and its last failure was on this server
+    since it booted. If an operator has cleared the count of final actions, the result also includes
+    the order to reset that count.
     """
     effects: list[Effect] = []
     if snapshot.machine_actions:
@@ -93,10 +97,10 @@ def plan_machine(snapshot: Snapshot) -> tuple[Effect, ...]:
 
 
 def _cleared_wall(snapshot: Snapshot) -> float:
-    """Return when an operator last cleared the count, by the coordinator's clock.
+    """Return when an operator last cleared this server's count of final actions.
 
-    The clock of the operator's machine may be wrong by hours, and actions within those hours would
-    not be counted.
+    The time comes from the coordinator's clock. The operator's clock could be hours ahead, and
+    actions within those hours would then not be counted.
     """
     done = (
         stored.record.finished_wall or float("-inf")
@@ -110,10 +114,10 @@ def _cleared_wall(snapshot: Snapshot) -> float:
 
 
 def _final_action(snapshot: Snapshot, name: str, group: Group) -> ActOnMachine | None:
-    """Return the group's final action, at most once per epoch.
+    """Return the group's final action if it is due on this server; otherwise None.
 
-    It is not repeated: after a reboot the boot id differs, and a restarted agent finds the action
-    in its saved list.
+    The action is taken at most once per epoch. After a reboot the boot id no longer matches, and a
+    restarted agent finds the action in its saved list.
     """
     action = OF_GROUPS.get(group.spec.final_action)
     if action is None:

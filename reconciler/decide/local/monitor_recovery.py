@@ -1,8 +1,8 @@
 """Escalates the recovery of a monitor on one server, one step at a time.
 
 The stages are healthy, suspect, faulty, scripts, restarts, failovers, final action, parked. The
-monitor loop calls it after each probe. The status counts each step before it is taken, so that no
-crash makes a monitor do more than its spec allows.
+monitor loop calls it after each probe. Each step is counted in the monitor's status before it is
+taken, so that the configured limits hold even after a crash.
 """
 
 from collections.abc import Mapping
@@ -27,7 +27,7 @@ RESTARTS_USED_UP = Obstacle("the group has used up its restarts on this server",
 
 
 class Step(StrEnum):
-    """One recovery step. After FINAL the monitor is parked, whatever the final action is."""
+    """One step of a monitor's recovery. No further step follows FINAL, the final action."""
 
     SCRIPT = "script"
     RESTART = "restart"
@@ -42,10 +42,11 @@ def judge(
     obstacles: Mapping[Step, Obstacle],
     wall: float,
 ) -> tuple[MonitorStatus, Step | None]:
-    """Return the status after this probe and the step to take now.
+    """Return the monitor's new status after a probe, and the recovery step to take, if any.
 
-    `healthy` is None when nothing could be probed, which counts as neither. `obstacles` say why a
-    step cannot be taken now: it is not counted, and tried again at the next failing probe.
+    `healthy` is None if the probe could not run, which is neither a success nor a failure.
+    `obstacles` maps the steps that cannot be taken now to the reason. Such a step is not counted,
+    and is tried again after the next failed probe.
     """
     if healthy is None:
         new, step = _unknown(status), None
@@ -63,7 +64,10 @@ def judge(
 
 
 def _unknown(status: MonitorStatus) -> MonitorStatus:
-    """Return the status after a probe that could not run: not healthy, and no fault is cleared."""
+    """Return the monitor's status after a probe that could not run.
+
+    Such a probe does not count as healthy, and does not clear an existing fault.
+    """
     if status.state in (MonitorState.HEALTHY, MonitorState.OFFLINE):
         return status.model_copy(update={"state": MonitorState.UNKNOWN})
     return status
@@ -190,9 +194,10 @@ def obstacles_to(
 
 
 def _busy(snapshot: Snapshot, group: str) -> str:
-    """Explain why a recovery must not touch the group now.
+    """Explain why a monitor's recovery must leave the group alone now; "" if it need not.
 
-    Either an operation is running, or this server could not restart what a step stops.
+    The reason is either a running operation, or that this server could not restart what the
+    recovery stops.
     """
     targets = {f"group/{group}", f"server/{snapshot.me}"}
     targets |= {f"resource/{name}" for name in snapshot.specs.resources_of(group)}
@@ -215,9 +220,10 @@ def _stays_on(snapshot: Snapshot, final_wall: float | None) -> str:
 
 
 def _stays(snapshot: Snapshot, group: str) -> str:
-    """Explain why a failover would leave the group running nowhere.
+    """Explain why a failover would leave the group running nowhere; "" if it would not.
 
-    Unless the final action says otherwise, a degraded group is better than a stopped one.
+    The group then stays on this server, because a degraded group is better than a stopped one. Only
+    the monitor's final action may stop it.
     """
     spec = snapshot.specs.groups[group].spec if group in snapshot.specs.groups else None
     if spec is None:

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Set
 from dataclasses import dataclass, replace
 
 LAST_NETWORK_LEVEL = 20
-"""The highest start level of addresses and of the names that point to them."""
+"""The highest start level used by IP addresses and by the names that point to them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,7 +23,7 @@ class Ordered:
     binds_address: bool = False
 
     def within(self, names: Set[str]) -> "Ordered":
-        """Drop dependencies on resources outside this set, so that nothing waits for them."""
+        """Return a copy without the dependencies on resources that are not in `names`."""
         if self.depends_on is None:
             return self
         return replace(self, depends_on=tuple(n for n in self.depends_on if n in names))
@@ -34,9 +34,10 @@ class OrderError(ValueError):
 
 
 def dependencies(resources: Mapping[str, Ordered]) -> dict[str, frozenset[str]]:
-    """Return what each resource waits for: its `dependsOn`, or else everything of a lower level.
+    """Map each resource to the resources that must start before it.
 
-    Resources that depend on this one through `dependsOn` are left out.
+    These are the resources in its `dependsOn`. Without `dependsOn`, they are all resources of a
+    lower start level, except those that themselves depend on it.
     """
     found: dict[str, frozenset[str]] = {}
     users, ranks = _users(resources), _ranks(resources)
@@ -53,9 +54,11 @@ def dependencies(resources: Mapping[str, Ordered]) -> dict[str, frozenset[str]]:
 
 
 def _ranks(resources: Mapping[str, Ordered]) -> dict[str, tuple[int, int]]:
-    """Return sort keys by level, with addresses right after the exports that must precede them.
+    """Map each resource to a sort key for the start order, based on its start level.
 
-    Addresses stay first if anything up to those exports needs one, or might through `dependsOn`.
+    Some exports must start before the IP addresses, so the addresses are moved to just after them.
+    The addresses are not moved if a resource that would then precede them needs an address, or
+    might need one through `dependsOn`.
     """
     top = max((each.level for each in resources.values() if each.precedes_addresses), default=0)
     early = {n: each for n, each in resources.items() if LAST_NETWORK_LEVEL < each.level <= top}
@@ -90,11 +93,11 @@ def _built_on(name: str, users: Mapping[str, list[str]]) -> set[str]:
 
 
 def levels(resources: Mapping[str, Ordered]) -> tuple[tuple[str, ...], ...]:
-    """Return the names in start order; those in one tuple start in parallel.
+    """Return the resource names in start order, as batches that can start in parallel.
 
-    The stop order is the reverse.
+    The stop order is the reverse. The same input always gives the same order.
 
-    Raises `OrderError` for a cycle or an unknown name. The same input gives the same order.
+    Raises `OrderError` for a dependency cycle or an unknown name.
     """
     waiting = dependencies(resources)
     ordered: list[tuple[str, ...]] = []

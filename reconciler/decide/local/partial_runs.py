@@ -1,8 +1,8 @@
 """Determines which resources of a group can run when others fail to start.
 
-A resource that has never started does not block those that ran without it. One that ran before
-blocks those that need it. Nothing starts without its storage: a disk that looks new may only have
-been changed or renamed.
+A new resource that has never started does not block resources that previously ran without it. A
+resource that has run before blocks the resources that need it. Missing storage always blocks,
+because a disk that appears to be new may only have been changed or renamed.
 """
 
 from collections.abc import Mapping, Set
@@ -13,10 +13,10 @@ from reconciler.decide.local.ordering import Ordered, dependencies
 
 @dataclass(frozen=True, slots=True)
 class Rest:
-    """The remainder of a group when some of its resources cannot start.
+    """The effect on a group when some of its resources cannot start.
 
-    `waits` cannot start now, including the missing ones. `serves` is useful by itself, not only as
-    a dependency of something that is missing.
+    `waits` names all resources that cannot start now, including those that failed. `serves` names
+    the resources that are useful on their own, and not only as a dependency of a missing resource.
     """
 
     waits: frozenset[str]
@@ -30,10 +30,10 @@ def rest_without(
     storage: Set[str],
     running: Set[str],
 ) -> Rest:
-    """Return what is left without the missing resources.
+    """Return which of a group's resources can run if those in `missing` cannot start.
 
-    `proven` names the resources that came up once, `running` those that need no start. Raises
-    `OrderError`.
+    `proven` names the resources that have started successfully before. `running` names those that
+    are already running. Raises `OrderError` if the dependencies cannot be ordered.
     """
     needs = dependencies(resources)
     waits, more = set(missing) & set(resources), True
@@ -56,10 +56,10 @@ def _waits(
     resources: Mapping[str, Ordered],
     proven: Set[str],
 ) -> bool:
-    """Return whether a resource must wait for a missing one.
+    """Return whether the resource `name` must wait for a resource that cannot start.
 
-    A `dependsOn` always counts; the order of types does not where the resource ran before and the
-    missing one never did.
+    An explicit `dependsOn` always makes it wait. The default order by resource type does too,
+    unless `name` has run before and the missing resource never has.
     """
     on = needs[name] & waits
     if resources[name].depends_on is None and name in proven:

@@ -9,9 +9,9 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def confirm_pauses(snapshot: Snapshot, keys: Keys) -> list[Write]:
-    """Add this server to each pause that it has not acknowledged.
+    """Return the writes by which this server acknowledges new pauses (maintenance mode).
 
-    The command `pause` waits for it.
+    `clusterctl pause` waits for these acknowledgements.
     """
     writes = []
     for name, stored in sorted(snapshot.pauses.items()):

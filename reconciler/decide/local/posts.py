@@ -5,7 +5,10 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def posted_failure(snapshot: Snapshot | None, monitor: str) -> PostedFailure | None:
-    """Return the failure posted for this monitor here, unless it concerns an earlier run."""
+    """Return the failure that an external monitor reported for this server, or None.
+
+    A report about an earlier run of the monitored group is ignored.
+    """
     if snapshot is None or (stored := snapshot.posts.get(f"{monitor}.{snapshot.me}")) is None:
         return None
     for group, epoch in stored.record.epochs.items():

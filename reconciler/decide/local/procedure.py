@@ -1,6 +1,7 @@
 """Tells this server when to run the command of an update, and when to reboot or power off.
 
-Invariant: it does so only in the boot that was drained for it, while no group runs here.
+Invariant: the server takes these steps only while it runs no group, and only if it has not rebooted
+since it was drained.
 """
 
 from reconciler.decide.local.machine_actions import needed_here
@@ -20,7 +21,11 @@ from reconciler.decide.snapshot import Snapshot, Stored
 
 
 def own_turn(snapshot: Snapshot) -> Stored[Procedure] | None:
-    """Return the procedure if this boot has to take its current step, or report on it."""
+    """Return the running update, reboot or shutdown if it is this server's turn to act.
+
+    It is this server's turn if it must take the current step or report its result. Otherwise return
+    None.
+    """
     stored = snapshot.procedures.get(CLUSTER)
     if stored is None or doubt(snapshot) is not None:
         return None
@@ -31,7 +36,7 @@ def own_turn(snapshot: Snapshot) -> Stored[Procedure] | None:
 
 
 def may_begin(snapshot: Snapshot, procedure: Procedure) -> bool:
-    """Return whether this server may begin its step now."""
+    """Return whether this server may now run the update command, reboot or power off."""
     me = snapshot.me
     runs = any(local.phase is not Phase.OFFLINE for local in snapshot.local_groups.values())
     return (

@@ -1,7 +1,7 @@
-"""Tells when the passing of time alone cannot change a server's local decision.
+"""Detects when a server's local decision cannot change merely because time passes.
 
-`loops.act` wakes as often as usual, but skips the decision while this holds and no input has
-changed. A rule of `decide_locally` that depends on the time in a new way adds its case here.
+In that case `loops.act` skips the decision until an input changes. When you add a time-dependent
+rule to `decide_locally`, add a matching check to this module.
 """
 
 from reconciler.decide.actions import Decision, Want
@@ -11,7 +11,7 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def is_quiet(snapshot: Snapshot, decision: Decision) -> bool:
-    """Return whether the decision stays the same for as long as the lease keeps being renewed."""
+    """Return whether `decision` remains valid as long as the agent keeps renewing its lease."""
     slot, pulse = snapshot.fence_slot, snapshot.peers
     is_busy = decision.effects or decision.prepare or decision.own_writes or decision.wake_at
     is_timed = snapshot.me in snapshot.holds or snapshot.now < pulse.stretched_until

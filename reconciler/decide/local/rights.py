@@ -1,8 +1,9 @@
 """Decides whether this server may start, keep running or must stop the groups that it owns.
 
-Invariants: nothing is activated without a proven session and an ownership at exactly this epoch,
-read since the store was last unreachable; an epoch that was given up is never activated again; a
-server that others proved off runs nothing.
+Invariants: a group starts only if the store has confirmed this agent's session and this server owns
+the group at exactly that epoch. The ownership must have been read after the last store outage. A
+group never starts again at an epoch that this server has abandoned. A server that is recorded as
+fenced runs nothing.
 """
 
 from dataclasses import dataclass, replace
@@ -57,8 +58,8 @@ class LocalPlan:
 def is_isolated(snapshot: Snapshot) -> bool:
     """Return whether this server is cut off from both the store and the other servers.
 
-    Its lease is unconfirmed for the dead-man time, and it hears too few others to assume that the
-    store is down for everybody. Only then do groups under `keep` stop.
+    That is the case if its lease has not been renewed for the dead-man time, and it hears too few
+    servers to assume a general store outage. Only then do groups with `onStoreLoss: keep` stop.
     """
     dead_man = snapshot.specs.timing.dead_man
     stale_for = snapshot.now - snapshot.proof_at
@@ -66,11 +67,11 @@ def is_isolated(snapshot: Snapshot) -> bool:
 
 
 def is_unproven(snapshot: Snapshot) -> bool:
-    """Return whether the lease has been unconfirmed for so long that a graceful stop is due.
+    """Return whether the lease has gone unrenewed for so long that groups must begin to stop.
 
-    Groups that must not run without the store are then stopped while there is time; at the dead-man
-    deadline the heartbeat daemon kills them. A new agent gets a little longer to create its
-    session.
+    This affects groups that must not run without the store. They are stopped gracefully now,
+    because the heartbeat daemon kills them at the dead-man deadline. A newly started agent gets a
+    little longer to create its session.
     """
     timing = snapshot.specs.timing
     longer = (timing.dead_man - timing.stop_after) / 2 if snapshot.own_session is None else 0.0
@@ -78,9 +79,9 @@ def is_unproven(snapshot: Snapshot) -> bool:
 
 
 def is_overdue(snapshot: Snapshot) -> bool:
-    """Return whether the dead-man deadline has passed.
+    """Return whether this server's dead-man deadline has passed.
 
-    The lease may live on, but the dead-man would end what is started now.
+    Even if the lease is still valid, the heartbeat daemon would kill anything that is started now.
     """
     return snapshot.now - snapshot.proof_at > snapshot.specs.timing.dead_man
 
@@ -167,7 +168,10 @@ def plan_local(snapshot: Snapshot, keys: Keys) -> LocalPlan:
 
 
 def _reset_for(snapshot: Snapshot, group: str, local: LocalGroup) -> tuple[ResetSelf, ...]:
-    """Reset the machine for a group that cannot be stopped, unless `why_no_reset` objects."""
+    """Return the order to reset this machine because the group cannot be stopped.
+
+    Return an empty tuple if a reset would not help or `why_no_reset` forbids it.
+    """
     if _left_by_another_boot(snapshot, group) or why_no_reset(snapshot, group, local):
         return ()
     reason = f"group {group} cannot be stopped: {local.stuck}"
@@ -175,10 +179,10 @@ def _reset_for(snapshot: Snapshot, group: str, local: LocalGroup) -> tuple[Reset
 
 
 def why_no_reset(snapshot: Snapshot, group: str, local: LocalGroup) -> str:
-    """Explain why this server must not be reset for a group that cannot stop; "" if it must.
+    """Explain why this server must not be reset although the group cannot be stopped.
 
-    Waiting is safe only while this server owns the group and the others know it, because then
-    nobody else starts the group. Without that proof only the reset is safe.
+    Return "" if the server must be reset. Skipping the reset is safe only while the store shows
+    this server as the group's owner, because no other server starts the group then.
     """
     if not _is_owner(snapshot, group):
         return ""
@@ -210,9 +214,9 @@ def _left_by_another_boot(snapshot: Snapshot, group: str) -> bool:
 
 
 def _keep_in_doubt(snapshot: Snapshot) -> dict[str, LocalWant]:
-    """Keep running groups as they are while the store cannot be trusted.
+    """Return desired states that leave running groups alone while the store is not trusted.
 
-    That does not apply if this server is isolated, or the cluster has moved to another store.
+    The groups still stop if this server is isolated, or if the cluster has moved to another store.
     """
     if is_replaced(snapshot):
         cause = Cause(RESTORED)
@@ -246,7 +250,11 @@ def _want(snapshot: Snapshot, group: str, local: LocalGroup | None) -> LocalWant
 def _want_owned(
     snapshot: Snapshot, group: str, record: Ownership, local: LocalGroup | None
 ) -> LocalWant:
-    """Return the desired state of an owned group, with the runner's data from earlier epochs."""
+    """Return the desired state of a group that this server owns.
+
+    The result includes what the group runner needs from earlier epochs, such as which resources
+    have started before.
+    """
     proven = None if record.proven is None else frozenset(record.proven.values())
     want = _do_owned(snapshot, group, record, local)
     cleared = _cleared(snapshot).get(f"group/{group}", "")
@@ -297,10 +305,11 @@ def _do_owned(
 def _release(
     snapshot: Snapshot, keys: Keys, group: str, want: LocalWant, local: LocalGroup | None
 ) -> Write | None:
-    """Write the release, once the epoch is given up on disk and all resources are seen stopped.
+    """Return the write that releases the group, or None if it cannot be released yet.
 
-    A live-migrated group is handed to its target server instead. If a mirror's last writes may
-    exist only here, its record is updated first.
+    The group can be released once all its resources are observed stopped, and this server has saved
+    on disk that it abandons the epoch. A live-migrated group is transferred to its target server
+    instead. If a mirror's last writes may exist only here, the mirror's record is written first.
     """
     stopped = local is not None and local.phase is Phase.OFFLINE and local.epoch == want.epoch
     dropped = snapshot.dropped_epochs.get(group, 0) >= want.epoch

@@ -1,8 +1,9 @@
 """Tells whether load balancers should send a group's clients to this server.
 
-Invariant: two servers never report that they serve at the same time. Serving needs the permit,
-which ends before another server gets one, or a group that only a release or a fence can take from
-this server. A false proof breaks this for as long as the group itself runs twice.
+Invariant: two servers never report "serving" for the same group at the same time. A server reports
+it only while it holds the permit to run the group, which expires before another server gets one, or
+while only a release or a fence can take the group away. If a fence falsely reports success, the
+invariant is broken for as long as the group itself runs twice.
 """
 
 from reconciler.decide.local.rights import may_activate
@@ -29,10 +30,11 @@ def why_not_serving(snapshot: Snapshot, group: str) -> str | None:
 
 
 def valid_without_agent(snapshot: Snapshot, group: str) -> float | None:
-    """Return until when "serving" may be reported if the agent exits now; None if not at all.
+    """Return until when this server may keep reporting "serving" if its agent exits now.
 
-    Without an agent the group leaves only by a fence, which ends the answering process too, or at
-    the dead-man deadline. The next agent gives the epoch up on disk before it releases the group.
+    Return None if it must stop reporting that at once. Without an agent, the group can move only at
+    the dead-man deadline or after a fence, and a fence also ends the reporting process. A restarted
+    agent saves on disk that it abandons the epoch before it releases the group.
     """
     if why_not_serving(snapshot, group) is not None:
         return None
@@ -44,7 +46,10 @@ def valid_without_agent(snapshot: Snapshot, group: str) -> float | None:
 
 
 def is_being_adopted(snapshot: Snapshot, group: str) -> bool:
-    """Return whether a new agent has nothing yet to contradict its predecessor's "serving"."""
+    """Return whether the previous agent's "serving" report for the group should be kept.
+
+    It is kept while a newly started agent has found nothing that contradicts it.
+    """
     local, stored = snapshot.local_groups.get(group), snapshot.ownerships.get(group)
     if local is None or local.phase not in (Phase.STARTING, Phase.ONLINE):
         return False
@@ -59,8 +64,8 @@ def is_being_adopted(snapshot: Snapshot, group: str) -> bool:
 def _is_kept(snapshot: Snapshot, group: str, epoch: int) -> bool:
     """Return whether the group keeps running without the store, under `onStoreLoss: keep`.
 
-    An outage of the store must not become an outage of the service. A majority must hear this
-    server, because its heartbeats then contradict every claim that it is off.
+    This keeps a store outage from becoming a service outage. It requires that a majority receives
+    this server's heartbeats, because they disprove any report that this server is off.
     """
     stored, peers, me = snapshot.ownerships.get(group), snapshot.peers, snapshot.me
     if stored is None or Proof.NONE.value in snapshot.specs.groups[group].spec.proofs:

@@ -1,6 +1,7 @@
 """Decides which standby scripts run on servers that do not run a group.
 
-They have no influence on the group: they follow what the owner reports, and nobody waits for them.
+Standby scripts react to the state that the group's owner reports. They do not affect the group, and
+nothing waits for them.
 """
 
 from reconciler.decide.records import Phase
@@ -12,9 +13,10 @@ STANDBY_START, STANDBY_STOP = "standby-start", "standby-stop"
 
 
 def standby_action(snapshot: Snapshot, group: str) -> tuple[str, int] | None:
-    """Return the (action, epoch) that this standby server should have run last.
+    """Return the (action, epoch) of the standby script that fits the group's current state.
 
-    Return None when nothing is due: the group is ours, is starting, or its state is unknown.
+    Return None if no script is due: this server owns the group, the group is starting, or its state
+    is unknown.
     """
     stored = snapshot.ownerships.get(group)
     if stored is None or snapshot.me not in snapshot.specs.servers_of(group):
@@ -36,7 +38,10 @@ def standby_action(snapshot: Snapshot, group: str) -> tuple[str, int] | None:
 
 
 def is_due(wanted: tuple[str, int] | None, last: tuple[str, int] | None) -> bool:
-    """Return whether the action is due: a start once for each epoch, a stop only after a start."""
+    """Return whether the standby script action `wanted` must run, given the `last` one run.
+
+    The start action runs once per epoch. The stop action runs only after a start.
+    """
     if wanted is None or wanted == last:
         return False
     if wanted[0] == STANDBY_START:

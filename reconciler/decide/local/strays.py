@@ -1,7 +1,8 @@
-"""Decides when a stray instance is stopped, and when a start must wait for that.
+"""Decides when to stop a stray: a resource instance that the cluster did not start.
 
-Invariant: a stray is stopped only in favour of an instance that the cluster runs or is about to
-start. Otherwise it may be all that serves, or somebody's maintenance work.
+Invariant: a stray is stopped only if the cluster runs, or is about to start, its own instance.
+Otherwise the stray may be the only instance in service, or part of an administrator's maintenance
+work.
 """
 
 from collections.abc import Iterator
@@ -22,16 +23,20 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def is_current(report: StrayReport, session: Session | None) -> bool:
-    """Return whether the report is from the boot and version in session.
+    """Return whether the stray report comes from the boot and agent version of `session`.
 
-    An agent that was downgraded would never update it.
+    The version matters because a downgraded agent never updates the report.
     """
     made_by = (report.boot_id, report.version)
     return session is not None and (session.boot_id, session.version) == made_by
 
 
 def is_superseded(snapshot: Snapshot, group: str, resource: str) -> bool:
-    """Return whether the cluster has run the resource before and a live owner is to run it now."""
+    """Return whether the cluster's own instance of the resource takes precedence over a stray.
+
+    That is the case if the cluster has run the resource before, and the group's owner is alive and
+    is supposed to run it now.
+    """
     if not runs(snapshot, group) or pause_of_group(snapshot, group) is not None:
         return False
     owned = snapshot.ownerships[group].record
@@ -42,7 +47,7 @@ def is_superseded(snapshot: Snapshot, group: str, resource: str) -> bool:
 
 
 def may_stop_stray(snapshot: Snapshot, group: str, resource: str) -> bool:
-    """Return whether this server may stop its stray instance now."""
+    """Return whether this server may now stop a local instance that the cluster did not start."""
     is_informed = session_proven(snapshot) and not snapshot.reread_due and doubt(snapshot) is None
     return (
         is_informed and is_proven(snapshot, resource) and is_superseded(snapshot, group, resource)
@@ -84,10 +89,10 @@ def blocking_stray(snapshot: Snapshot, group: str, reports: list[StrayReport]) -
 def suspects(
     reports: list[StrayReport], missing: list[str], *, after_pause: bool
 ) -> Iterator[tuple[str, str]]:
-    """Yield (resource, server) for each uncertain stray that a start could duplicate.
+    """Yield (resource, server) for each resource in `missing` that may already run elsewhere.
 
-    Weak evidence counts only after a pause, when an administrator may have started something and is
-    present to decide.
+    Only uncertain findings are yielded. Weak evidence counts only after maintenance mode
+    (`after_pause`), when an administrator may have started the resource and is available to decide.
     """
     for report in reports:
         for name in missing:

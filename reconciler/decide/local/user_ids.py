@@ -1,7 +1,7 @@
 """Compares the numeric IDs of a resource's users between servers.
 
-A file system stores numbers, not names. Where a user has another number, the service cannot open
-its own files after a failover.
+A file system stores user IDs, not names. If a user's ID differs between servers, the service cannot
+open its own files after a failover.
 """
 
 from collections.abc import Iterable, Mapping
@@ -14,12 +14,12 @@ _FACT = f"{LackCode.USER} "
 
 
 def user_ids(facts: Mapping[str, str]) -> dict[str, str]:
-    """Return the IDs among the facts of a readiness check, as {"user app": "uid 998"}."""
+    """Extract the user IDs from a readiness check's facts, e.g. {"user app": "uid 998"}."""
     return {what: value for what, value in facts.items() if what.startswith(_FACT)}
 
 
 def groups_with_files(resources: Iterable[Resource]) -> set[str]:
-    """Return the groups whose files move between servers with them."""
+    """Return the groups that have storage which moves between servers with the group."""
     return {
         one.spec.group
         for one in resources
@@ -28,7 +28,10 @@ def groups_with_files(resources: Iterable[Resource]) -> set[str]:
 
 
 def working_on(snapshot: Snapshot, group: str, resource: str) -> str:
-    """Return the server on which the resource is active, so that its IDs fit the files, or ""."""
+    """Return the server on which the resource is active, or "" if there is none.
+
+    That server's user IDs are known to match the owners of the resource's files.
+    """
     owned = snapshot.ownerships.get(group)
     status = snapshot.group_status.get((owned.record.owner or "", group)) if owned else None
     if owned is None or status is None or status.epoch != owned.record.epoch:

@@ -1,6 +1,8 @@
-"""Maintenance: the coordinator ends pauses and drains, moves groups back, and runs procedures.
+"""Ends expired pauses and drains, moves groups back, and runs updates, reboots and shutdowns.
 
-A procedure is an update, a reboot or a shutdown. These rules move no group themselves: they drain
-servers and request operations, as an operator would. They may import every other folder of
-`decide`. Begin with `plan`. What a pause withholds is in `servers.pause`.
+The coordinator applies these rules. They move no group directly: they drain servers and request
+operations, as an operator would.
+
+This package may import every other subpackage of `decide`. Start reading at `plan`. `servers.pause`
+defines which actions a pause suspends.
 """

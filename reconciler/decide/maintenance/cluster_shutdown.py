@@ -27,7 +27,7 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def plan_shutdown(progress: Progress) -> list[Write]:
-    """Return the next step of the procedure."""
+    """Return the writes for the next step of a cluster shutdown."""
     procedure = progress.procedure
     back = sum(map(progress.has_rebooted, procedure.boots))
     # A server that was away during the shutdown may make the majority of the cold start.
@@ -56,7 +56,8 @@ def doubts_before_shutdown(snapshot: Snapshot) -> Iterator[str]:
 def next_to_stop(snapshot: Snapshot, running: set[str]) -> list[str]:
     """Return the running groups that can stop now, without waiting for another group.
 
-    `stopAfter` counts first, then the reverse of `after`.
+    The stop order is given by `stopAfter` first, and then by the reverse of the start order
+    `after`.
     """
     specs = {name: snapshot.specs.groups[name].spec for name in running}
     free = {g for g in running if not any(e.group in running for e in specs[g].stop_after)}

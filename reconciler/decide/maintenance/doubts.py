@@ -1,4 +1,4 @@
-"""Finds the blockers for taking a server out of service.
+"""Finds the reasons why a server cannot be taken out of service now.
 
 Each function yields messages, the most serious first.
 """

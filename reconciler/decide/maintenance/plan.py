@@ -19,9 +19,10 @@ POLL_S = 0.5
 def plan_maintenance(
     snapshot: Snapshot, keys: Keys, barrier: str | None, earlier: Sequence[Write], limit: int
 ) -> list[Write]:
-    """Return the writes that fit into one transaction with the `earlier` ones, `limit` in all.
+    """Return the coordinator's maintenance writes that fit into the current transaction.
 
-    The writes of one step are stored together, or left to a later decision.
+    The transaction already contains the `earlier` writes, and may have `limit` writes in total. The
+    writes of one maintenance step are either all included, or all left to a later decision.
     """
     taken = {write.key for write in earlier}
     found: list[Write] = []
@@ -34,7 +35,7 @@ def plan_maintenance(
 
 
 def maintenance_due(snapshot: Snapshot) -> list[float]:
-    """Return the next time at which a maintenance step may become due."""
+    """Return the times at which maintenance steps may become due."""
     ends = [stored.record.until_wall for stored in snapshot.pauses.values()]
     ends += [stored.record.until_wall for stored in snapshot.cordons.values()]
     if snapshot.returns or any(stored.record.is_open for stored in snapshot.procedures.values()):

@@ -30,7 +30,10 @@ def pending_monitors(snapshot: Snapshot, groups: Collection[str]) -> Iterator[st
 def _results(
     snapshot: Snapshot, groups: Collection[str]
 ) -> Iterator[tuple[str, str, str, MonitorStatus | None]]:
-    """Yield (group, monitor, probing server, result); the result is None if it is too old."""
+    """Yield (group, monitor, probing server, status) for each monitor of these groups.
+
+    The status is None if there is no sufficiently recent probe result.
+    """
     for name, monitor in sorted(snapshot.specs.monitors.items()):
         spec = monitor.spec
         if pause_of(snapshot, f"monitor/{name}"):
@@ -55,7 +58,10 @@ def _probing_servers(snapshot: Snapshot, spec: MonitorSpec, owner: str) -> list[
 
 
 def _running_group(snapshot: Snapshot, target: str) -> str:
-    """Return the group of `group/NAME` or `resource/NAME`, or "" unless that is meant to run."""
+    """Return the group that a target `group/NAME` or `resource/NAME` belongs to.
+
+    Return "" if the target is not supposed to be running.
+    """
     kind, _, name = target.partition("/")
     resource = snapshot.specs.resources.get(name) if kind == "resource" else None
     group = resource.spec.group if resource else name

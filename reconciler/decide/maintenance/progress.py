@@ -1,4 +1,4 @@
-"""Advances a procedure: takes the next step, waits, halts or ends, and drains its servers."""
+"""Records the progress of an update, reboot or shutdown, and drains the affected servers."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
@@ -25,7 +25,10 @@ RESUMABLE = (ProcedureKind.UPDATE, ProcedureKind.CLUSTER_SHUTDOWN)
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """The open procedure during one decision. Each method returns the writes for its action."""
+    """The update, reboot or shutdown in progress, as seen during one decision.
+
+    Its methods return the writes that advance or change the procedure.
+    """
 
     snapshot: Snapshot
     keys: Keys
@@ -41,7 +44,11 @@ class Progress:
         return self.snapshot.wall - self.procedure.step_wall
 
     def before_any_step(self) -> list[Write]:
-        """Halt a procedure restored from a backup; start the timer of a new or resumed one."""
+        """Return the writes that must be stored before the procedure can take a step.
+
+        They halt a procedure that was restored from a backup, or start the step timer of a new or
+        resumed procedure.
+        """
         if self.procedure.generation != generation(self.snapshot):
             return self.halt("the store was restored from a backup")
         return [] if self.procedure.step_wall else self._write(step_wall=self.snapshot.wall)
@@ -70,7 +77,11 @@ class Progress:
         return [] if reason == self.procedure.reason else self._write(reason=reason)
 
     def halt(self, reason: str, **changes: Any) -> list[Write]:
-        """Halt until an operator resumes. A procedure for one server is requested again instead."""
+        """Return the writes that halt the procedure until an operator resumes it.
+
+        A reboot or shutdown of a single server cannot be resumed. It is marked as failed, and the
+        operator has to request it again.
+        """
         procedure = self.procedure
         state = ProcedureState.HALTED if procedure.kind in RESUMABLE else ProcedureState.FAILED
         event = Reason.of(
@@ -87,7 +98,10 @@ class Progress:
         return [Write(self.keys.procedure(CLUSTER), record, self.stored.mod_revision, event)]
 
     def guarded(self, writes: list[Write]) -> list[Write]:
-        """Return writes that fail if somebody has changed the procedure, as by cancelling it."""
+        """Return `writes`, made conditional on the procedure's record being unchanged.
+
+        They then fail if, for example, an operator has cancelled the procedure meanwhile.
+        """
         depends = ((self.keys.procedure(CLUSTER), self.stored.mod_revision),)
         return [replace(write, depends=depends) for write in writes]
 
@@ -102,11 +116,11 @@ class Progress:
         return self.boots_of([server]).get(server) not in (None, self.procedure.boots.get(server))
 
     def drain(self, server: str, *, ending: bool = False, this_boot: bool = False) -> list[Write]:
-        """Drain a server for the procedure.
+        """Return the writes that drain a server for the procedure.
 
-        With `ending` it may fall silent, and stops groups that no other server can take. With
-        `this_boot` its next boot takes groups again. An operator's own drain stays in force
-        afterwards.
+        `ending` marks the server as shutting down: its heartbeats may then stop, and groups that no
+        other server can take are stopped. With `this_boot`, the drain ends when the server reboots.
+        A drain that an operator requested separately stays in force.
         """
         procedure = self.procedure
         cordon = cordon_of(self.snapshot, server) or Cordon(

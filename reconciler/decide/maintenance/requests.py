@@ -14,7 +14,10 @@ AT_ONCE = 8
 
 
 def request(snapshot: Snapshot, keys: Keys, kind: OperationKind, group: str, **more: Any) -> Write:
-    """Return the write of a new operation. `more` are its fields, such as `to`."""
+    """Return the write that requests an operation on a group.
+
+    `more` holds further fields of the operation, such as `to`.
+    """
     digest = hashlib.sha256(f"{kind} {group} {snapshot.revision}".encode()).digest()
     operation = Operation(
         id=ulid(snapshot.wall, digest[:RANDOM_BYTES]),
@@ -28,6 +31,6 @@ def request(snapshot: Snapshot, keys: Keys, kind: OperationKind, group: str, **m
 
 
 def requested_groups(snapshot: Snapshot) -> set[str]:
-    """Return the groups that an open operation is about."""
+    """Return the groups that are the target of a pending or running operation."""
     targets = (s.record.target for s in snapshot.operations.values() if s.record.is_open)
     return {target.removeprefix("group/") for target in targets if target.startswith("group/")}

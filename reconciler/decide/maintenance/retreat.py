@@ -1,7 +1,8 @@
-"""Takes groups back to the last good server after an update has halted because of them.
+"""Moves groups back to their last working server when they fail during an update.
 
-A broken group may fail over by itself meanwhile, which voids an ordinary move-back. So it is
-repeated until the group has arrived, an operator has taken over, or the step timeout has passed.
+A failing group may fail over in the meantime, which cancels an ordinary move-back. The move-back is
+therefore repeated until the group has arrived, an operator has intervened, or the step has timed
+out.
 """
 
 from reconciler.decide.actions import Write
@@ -42,9 +43,9 @@ def _is_due(snapshot: Snapshot, group: str, home: str) -> bool:
 
 
 def _has_failed(snapshot: Snapshot, group: str) -> bool:
-    """Return whether the group is down because of its last run.
+    """Return whether the group is down because its last run failed.
 
-    Its failover policy may keep it from returning by itself.
+    Its failover policy may then prevent an automatic restart.
     """
     verdict, epoch = snapshot.verdicts.get(group), snapshot.ownerships[group].record.epoch
     failures = verdict.record.failures if verdict else ()

@@ -17,17 +17,17 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def obstacle_to(snapshot: Snapshot, way: WayBack) -> str:
-    """Explain why the move-back has to wait, or return ""."""
+    """Explain why a group cannot move back to its original server yet; "" if it can."""
     return next(
         filter(None, (_why_not_now(snapshot, one) for one in _moving_together(snapshot, way))), ""
     )
 
 
 def detour(snapshot: Snapshot, ways: Mapping[str, WayBack]) -> tuple[str, str] | None:
-    """Return a group and a temporary server for it, if move-backs block each other.
+    """Return (group, temporary server) to resolve a deadlock between move-backs, or None.
 
-    That happens when groups with anti-affinity run on each other's original servers. One has to
-    step aside, or none could return.
+    The deadlock occurs when groups with anti-affinity run on each other's original servers. One of
+    them must first move to a third server.
     """
     for group, way in ways.items():
         rivals = sorted(_rivals(snapshot, group) & ways.keys())
@@ -60,7 +60,10 @@ def _waits_for_itself(snapshot: Snapshot, ways: Mapping[str, WayBack], group: st
 
 
 def _rivals(snapshot: Snapshot, group: str) -> set[str]:
-    """Return the leaders of groups that have anti-affinity with this group or its followers."""
+    """Return the groups that have anti-affinity with this group or with its colocated groups.
+
+    A group that is colocated with another is represented by the group that it follows.
+    """
     relations = snapshot.specs.relations
     bundle = (group, *relations.followers.get(group, ()))
     return {relations.bundle_of(rival) for name in bundle for rival in incompatible(snapshot, name)}
@@ -83,7 +86,7 @@ def _moving_together(snapshot: Snapshot, way: WayBack) -> list[WayBack]:
 
 
 def _why_not_now(snapshot: Snapshot, way: WayBack) -> str:
-    """Explain why the move would be refused or leave a follower behind, or return ""."""
+    """Explain why the move-back would be refused or separate colocated groups; "" if not."""
     owner = online_on(snapshot, way.group)
     if owner is None or in_transit(snapshot, way.group):
         return f"group {way.group} is not online"

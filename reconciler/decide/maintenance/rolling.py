@@ -1,9 +1,10 @@
-"""Takes servers out one at a time, for `update run`, `server reboot` and `server shutdown`.
+"""Processes servers one at a time, for `update run`, `server reboot` and `server shutdown`.
 
-    CHECK -> DRAIN -> COMMAND -> QUORUM -> POWER -> VERIFY -> CHECK (the next server, or the end)
+CHECK -> DRAIN -> COMMAND -> QUORUM -> POWER -> VERIFY -> CHECK (the next server, or the end)
 
-Only an update has a COMMAND, and without a reboot it goes from there to VERIFY. Whoever coordinates
-takes the next step, so the procedure outlives the terminal and the server that it was typed on.
+Only an update has a COMMAND step. An update without a reboot goes from COMMAND straight to VERIFY.
+The current coordinator takes each step, so the procedure continues even if the operator's terminal
+or server goes away.
 
 Invariants: the next server is not touched before the last one is back and healthy. A server that
 was changed and is not seen healthy stays drained. An update changes no server before the groups
@@ -36,13 +37,13 @@ from reconciler.decide.wall_time import is_recent
 
 MEMBERS_FRESH_S = 1.5
 BEGIN_S = 30.0
-"""The timeout for a server to begin its step. After that the checks are too old."""
+"""The timeout for a server to begin its step; after it, the safety checks are outdated."""
 
 UNTOUCHED = (ProcedureStep.CHECK, ProcedureStep.DRAIN)
 
 
 def plan_rolling(progress: Progress) -> list[Write]:
-    """Return the next step of the procedure."""
+    """Return the writes for the next step of a rolling update, a reboot or a server shutdown."""
     procedure, snapshot = progress.procedure, progress.snapshot
     if procedure.state is ProcedureState.CANCELLING:
         freed = progress.undrain(procedure.server) if procedure.step in UNTOUCHED else []
@@ -66,9 +67,9 @@ def plan_rolling(progress: Progress) -> list[Write]:
 
 
 def next_server(snapshot: Snapshot, procedure: Procedure) -> str | None:
-    """Return the next server to process: the one whose groups would least often move twice.
+    """Return the server to process next, chosen so that the fewest groups move twice.
 
-    A group moves twice if no server that is already done can take it.
+    A group has to move twice if none of the already processed servers can take it.
     """
     remaining = [server for server in procedure.remaining if server in snapshot.specs.servers]
 
@@ -82,9 +83,10 @@ def next_server(snapshot: Snapshot, procedure: Procedure) -> str | None:
 
 
 def doubts_before(snapshot: Snapshot, procedure: Procedure, server: str | None) -> Iterator[str]:
-    """Yield why this server must not be taken out now; for None, why the procedure cannot end.
+    """Yield the reasons why the server must not be taken out of service now.
 
-    An update needs a healthy cluster. A single server may be rebooted to make it healthy.
+    If `server` is None, yield the reasons why the procedure cannot finish. Only an update requires
+    the whole cluster to be healthy, because rebooting a single server may be the way to repair it.
     """
     if procedure.kind is ProcedureKind.UPDATE:
         yield from doubts.about_servers(snapshot, sorted(snapshot.specs.servers))
@@ -116,7 +118,7 @@ def _check(progress: Progress) -> list[Write]:
 
 
 def _drain(progress: Progress) -> list[Write]:
-    """Wait until the groups run elsewhere, then stop those that no other server can take."""
+    """Wait for the server's groups to move away, then stop those that no other server can take."""
     procedure, snapshot = progress.procedure, progress.snapshot
     server = procedure.server
     if problem := next(_drain_problems(progress), ""):
@@ -163,7 +165,7 @@ def _drain_problems(progress: Progress) -> Iterator[str]:
 
 
 def _failures(progress: Progress) -> Iterator[str]:
-    """Yield how groups have failed since the drain began."""
+    """Yield a message for each group failure since the drain began."""
     procedure, snapshot = progress.procedure, progress.snapshot
     for group in snapshot.cordons[procedure.server].record.groups:
         verdict = snapshot.verdicts.get(group)
@@ -174,7 +176,10 @@ def _failures(progress: Progress) -> Iterator[str]:
 
 
 def _on_probation(progress: Progress) -> set[str]:
-    """Return the groups that an update has just moved, and those on already updated servers."""
+    """Return the groups whose monitors must pass before an update continues.
+
+    These are the groups that the update has just moved, and the groups on already updated servers.
+    """
     procedure, snapshot = progress.procedure, progress.snapshot
     if procedure.kind is not ProcedureKind.UPDATE:
         return set()
@@ -189,9 +194,10 @@ def _stays(snapshot: Snapshot, group: str) -> bool:
 
 
 def _halt_and_undrain(progress: Progress, reason: str, *, retreat: bool = False) -> list[Write]:
-    """Halt and undrain the server, which may be the only one that can run its groups.
+    """Return the writes that halt the procedure and undrain its current server.
 
-    With `retreat`, an update also moves back the groups that it has moved from there.
+    That server may be the only one that can run its groups. With `retreat`, an update also moves
+    back the groups that it had moved off the server.
     """
     procedure, snapshot = progress.procedure, progress.snapshot
     server, back = procedure.server, {}
@@ -236,7 +242,10 @@ def _wait_for_begin(progress: Progress) -> list[Write]:
 
 
 def _quorum(progress: Progress) -> list[Write]:
-    """Check the other servers again, because the command may have taken a long time."""
+    """Check again that the cluster keeps its quorum without the server.
+
+    The earlier check may be outdated, because the update command can take a long time.
+    """
     snapshot, server = progress.snapshot, progress.procedure.server
     if doubt := next(doubts.about_quorum(snapshot, server), ""):
         return progress.wait(doubt)
@@ -252,7 +261,7 @@ def _quorum(progress: Progress) -> list[Write]:
 
 
 def _members_are_fresh(snapshot: Snapshot) -> bool:
-    """Return whether the store's members were just asked, as they are every few seconds."""
+    """Return whether the etcd members were polled recently; they are polled every few seconds."""
     times = (m.answered_at for m in snapshot.store_members if m.answered_at is not None)
     return any(snapshot.now - at <= MEMBERS_FRESH_S for at in times)
 

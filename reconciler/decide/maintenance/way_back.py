@@ -36,9 +36,10 @@ HOME_FIRST_S = 30.0
 
 
 def ways_back(snapshot: Snapshot, keys: Keys, homes: Mapping[str, str], who: str) -> list[Write]:
-    """Return the next missing move-back records for these groups; none once all are stored.
+    """Return the next writes that schedule groups to move back to their original servers.
 
-    A colocated group needs no record, because it follows its leader.
+    `homes` maps each group to its original server. The result is empty once all records are stored.
+    A colocated group needs no record, because it moves with the group that it follows.
     """
     writes = []
     for group, home in sorted(homes.items()):
@@ -123,7 +124,10 @@ def _step_aside(snapshot: Snapshot, keys: Keys, group: str, server: str) -> list
 
 
 def _is_busy(snapshot: Snapshot) -> bool:
-    """Return whether a procedure is open, except for an update that has halted between servers."""
+    """Return whether an update, reboot or shutdown is in progress.
+
+    An update that has halted between two servers does not count.
+    """
     stored = snapshot.procedures.get(CLUSTER)
     if stored is None or not stored.record.is_open:
         return False

@@ -1,4 +1,5 @@
-"""Mirrored and hybrid disks: which servers have the data, so that only those may run a group.
+"""Tracks which servers have the current data of mirrored and hybrid disks.
 
-Imports `servers`. Begin with `eligibility`.
+Only those servers may run the disk's group. This package imports `servers`. Start reading at
+`eligibility`.
 """

@@ -28,7 +28,10 @@ from specs.resource import Resource
 
 
 def settle_mirrors(snapshot: Snapshot, keys: Keys) -> list[Write]:
-    """Write new records for those from before the restore, and for those that the backup lacks."""
+    """Return writes that rebuild the mirror records after the store was restored from a backup.
+
+    This covers records that predate the restore, and records that are missing from the backup.
+    """
     if generation(snapshot) == 0 or waiting(snapshot) is not None:
         return []
     found = []
@@ -82,7 +85,10 @@ def _settle(snapshot: Snapshot, keys: Keys, resource: Resource) -> Write | None:
 
 
 def _own(snapshot: Snapshot, resource: Resource, servers: Sequence[str]) -> dict[str, MirrorStatus]:
-    """Return what each server reports of its own side, or nothing unless all of them do."""
+    """Map each side of a mirror to the status that its server has reported since the restore.
+
+    Return an empty dict if a server has not reported, runs no mirror engine, or is the primary.
+    """
     sides: dict[str, MirrorStatus] = {}
     for server in servers:
         status = _report(snapshot, resource, server)
@@ -97,10 +103,11 @@ def _own(snapshot: Snapshot, resource: Resource, servers: Sequence[str]) -> dict
 def _shared(
     snapshot: Snapshot, resource: Resource, servers: Sequence[str]
 ) -> dict[str, MirrorStatus]:
-    """Return the state of each server group's disk; nothing if two servers disagree about it.
+    """Map each side of a hybrid disk to the reported status of its shared disk.
 
-    It comes from the engine of the server that holds the disk, or else from the servers that read
-    it while it is unused.
+    The status comes from the mirror engine of the server that holds the disk. If no server holds
+    it, the status comes from the servers that read it. Return an empty dict if two reports
+    disagree.
     """
     sides: dict[str, MirrorStatus] = {}
     group, known = resource.spec.group, roles(snapshot, resource.spec.group)
@@ -120,7 +127,7 @@ def _shared(
 
 
 def _report(snapshot: Snapshot, resource: Resource, server: str) -> MirrorStatus | None:
-    """Return the server's report since the restore."""
+    """Return the server's status of the mirror; None unless it was reported after the restore."""
     status = mirror_status(snapshot, server, resource.metadata.name)
     fresh = status is not None and status.store_generation == generation(snapshot)
     return status if fresh else None
@@ -131,7 +138,10 @@ def _content(status: MirrorStatus) -> tuple[object, ...]:
 
 
 def holders_of(sides: dict[str, MirrorStatus]) -> tuple[str, ...]:
-    """Return which of two sides have all acknowledged data; none if that is uncertain."""
+    """Return the names of the mirror's sides that have all acknowledged writes.
+
+    Return an empty tuple if that cannot be determined with certainty.
+    """
     if len(sides) != 2 or any(side.content and not side.discard for side in sides.values()):
         return ()
     (a, one), (b, other) = sorted(sides.items())

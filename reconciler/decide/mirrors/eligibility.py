@@ -1,7 +1,7 @@
 """Decides which servers have the data of a group's mirrored disks, and so may run the group.
 
 The record `run/mirrors/<resource>` is authoritative; a server's own report can only disqualify it.
-The driver compares the record again in the transaction that makes this side the only current one.
+The mirror driver checks the record again in the transaction that promotes a side.
 """
 
 from collections.abc import Iterable
@@ -34,9 +34,9 @@ class Missing(NamedTuple):
 
 
 def missing_copies(snapshot: Snapshot, group: str, servers: Iterable[str]) -> dict[str, Missing]:
-    """Map each server that must not run the group to the first mirrored disk that it cannot serve.
+    """Map each server that must not run the group to the first mirror whose data it lacks.
 
-    A mirror on two blank disks excludes nobody.
+    A new mirror whose two disks are both blank excludes no server.
     """
     if not (
         snapshot.awaits_disks or snapshot.mirrors or snapshot.unreadable or generation(snapshot)
@@ -98,9 +98,10 @@ def is_of_before(snapshot: Snapshot, record: MirrorRecord) -> bool:
 
 
 def is_unsettled(snapshot: Snapshot, name: str) -> bool:
-    """Return whether it is unknown since the restore which side of this mirror is current.
+    """Return whether a restore of the store left it unknown which side of the mirror is current.
 
-    Either its record is older than the restore, or there is none although a side has been primary.
+    That is the case if the mirror's record predates the restore, or if the record is missing
+    although a side has been primary.
     """
     stored = snapshot.mirrors.get(name)
     if stored is not None:
@@ -137,7 +138,10 @@ def claims_on(snapshot: Snapshot, resource: Resource) -> list[MirrorRecord]:
 
 
 def highest_epoch(snapshot: Snapshot, group: str) -> int:
-    """Return the highest epoch that the group's mirrors have seen, possibly in another group."""
+    """Return the highest epoch that the group's mirrored disks have been used at.
+
+    This includes epochs from a time when a disk belonged to another group.
+    """
     epochs = [0]
     for name in snapshot.specs.resources_of(group) if snapshot.mirrors else ():
         if (stored := snapshot.mirrors.get(name)) is not None:

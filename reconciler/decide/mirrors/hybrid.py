@@ -1,8 +1,8 @@
 """Hybrid disks: selects the one server in each server group that may use its shared disk.
 
-In the owner's server group that is the owner. In the other one it is the owner of a derived group
-`<group>-standby`, which runs the secondary. So the role is granted and taken over like any group:
-by a record with an epoch, bound to a session, and only with a proof that its last holder has
+On the primary side, the group's owner uses the disk. On the secondary side, the owner of a derived
+group `<group>-standby` uses it. The secondary role is therefore granted and taken over like any
+group: by a record with an epoch, bound to a session, and only with a proof that its last holder has
 stopped.
 
 Invariants: in each server group at most one server holds the disk, as owner of either group; the
@@ -81,10 +81,11 @@ def held_back(
     *,
     by_operator: bool = False,
 ) -> str | None:
-    """Explain why this server must not hold its server group's disk for this group.
+    """Explain why the server must not use its side of the group's hybrid disk.
 
-    Return None if it may, and for groups without a hybrid disk. `owners` are those after this
-    decision. While there is no primary, an operator may have either side inspected.
+    Return None if it may, or if the group has no hybrid disk. `owners` gives each group's owner
+    after this decision. While there is no primary, an operator's request (`by_operator`) may use
+    either side, to inspect it.
     """
     pairing = snapshot.specs.pairings.get(group)
     if pairing is None:
@@ -110,7 +111,10 @@ def held_back(
 def _why_not_secondary(
     snapshot: Snapshot, pairing: Pairing, site: str, serving: str | None
 ) -> str | None:
-    """Explain why the secondary cannot run here: this is the current or last primary side."""
+    """Explain why the secondary cannot run in server group `site`; None if it can.
+
+    It cannot run on the side that is, or last was, the primary.
+    """
     if serving is None:
         stored = snapshot.ownerships.get(pairing.partner)
         last = stored.record.previous_owner if stored else None
@@ -129,9 +133,10 @@ def is_over(snapshot: Snapshot, record: Ownership) -> bool:
 
 
 def misplaced(snapshot: Snapshot, group: str, owner: str) -> str | None:
-    """Explain why the derived group must leave its healthy owner: that side is now the primary.
+    """Explain why a hybrid disk's standby group must leave `owner`; None if it may stay.
 
-    It stays until the main group, which may take over its data, is up there or has given up.
+    It must leave when the owner's side has become the primary. It stays until the main group is
+    online on that side or has stopped again, because the main group may take over its data.
     """
     pairing = snapshot.specs.pairings.get(group)
     if pairing is None or not pairing.follows:
@@ -151,7 +156,7 @@ def misplaced(snapshot: Snapshot, group: str, owner: str) -> str | None:
 
 
 def followed(snapshot: Snapshot, group: str) -> str:
-    """Return the group that this one was derived from; "" if it was not derived."""
+    """Return the main group of a hybrid disk's standby group; "" for any other group."""
     pairing = snapshot.specs.pairings.get(group)
     return pairing.partner if pairing is not None and pairing.follows else ""
 
@@ -172,7 +177,10 @@ def next_epoch(snapshot: Snapshot, group: str, last: int) -> int:
 
 
 def partner_depends(snapshot: Snapshot, keys: Keys, group: str) -> tuple[tuple[str, int], ...]:
-    """Return the partner group's records that a grant's transaction must compare."""
+    """Return the (key, revision) pairs of the other group of a hybrid disk's pair.
+
+    The transaction that grants `group` must check that these records are unchanged.
+    """
     pairing = snapshot.specs.pairings.get(group)
     if pairing is None:
         return ()

@@ -1,7 +1,8 @@
 """Matches a mirror's spec, its record and its servers' reports by the disks that they name.
 
-The record is stored under the resource's name, but is valid only for the disks that hold its
-generation. Otherwise the mirror's source is *undecided*, and `source` looks for one.
+The record is stored under the resource's name, but is valid only for disks that hold the recorded
+data generation. If the spec names other disks, it is *undecided* which side has the valid data, and
+the module `source` tries to determine that.
 """
 
 from collections.abc import Mapping
@@ -14,7 +15,7 @@ from reconciler.decide.snapshot import Snapshot
 from specs.resource import Resource
 
 Reports = Mapping[str, MirrorStatus | None]
-"""What each server reports of the disk that the spec names; None if that is unknown."""
+"""Maps each server to its report about the mirror's disk, or to None if there is no report."""
 
 
 def disks_of(resource: Resource, servers: tuple[str, ...]) -> dict[str, str]:
@@ -51,7 +52,10 @@ def mirror_status(snapshot: Snapshot, server: str, resource: str) -> MirrorStatu
 
 
 def reports_of(snapshot: Snapshot, resource: Resource) -> Reports:
-    """Return the reports of both servers, or nothing if this is no mirror between two servers."""
+    """Return the status that each of the mirror's two servers reports.
+
+    The result is empty if the resource is not a mirror between two servers.
+    """
     mirror = resource.spec.mirror()
     if mirror is None or not mirror.two_servers:
         return {}
@@ -73,7 +77,7 @@ def is_blank(status: MirrorStatus | None) -> bool:
 
 
 def lacks_source(record: MirrorRecord | None, reports: Reports) -> bool:
-    """Return whether no record names the authoritative disk, although a disk may hold data."""
+    """Return whether a disk of the mirror may hold data, but no record says which side is valid."""
     if not reports:
         return False
     if record is None:
@@ -82,7 +86,10 @@ def lacks_source(record: MirrorRecord | None, reports: Reports) -> bool:
 
 
 def is_undecided(snapshot: Snapshot, resource: Resource) -> bool:
-    """Return whether the mirror has no source yet, so that no side may become primary."""
+    """Return whether it is still undecided which side of the mirror has the valid data.
+
+    Until that is decided, neither side may become primary.
+    """
     if not snapshot.awaits_disks:
         return False
     stored = snapshot.mirrors.get(resource.metadata.name)
@@ -90,7 +97,7 @@ def is_undecided(snapshot: Snapshot, resource: Resource) -> bool:
 
 
 def holding(server: str, status: MirrorStatus | None) -> str:
-    """Describe the data of one side for the operator who has to choose."""
+    """Describe the data on the server's disk, so that an operator can choose the side to keep."""
     if status is None or not status.engine:
         problem = f" ({status.problem})" if status is not None and status.problem else ""
         return f"{server} has not reported what its disk holds{problem}"

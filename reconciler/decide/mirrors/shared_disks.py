@@ -1,6 +1,7 @@
-"""Tracks who holds each disk of a hybrid disk, and how long a read of an unused one is valid.
+"""Tracks which server holds the shared disk on each side of a hybrid disk.
 
-Called by `after_restore`, by requests about mirrors, and by the loop that reads such a disk.
+It also tells how long data read from an unused disk stays valid. It is used by `after_restore`, by
+mirror operations, and by the loop that reads unused disks.
 """
 
 from reconciler.decide.keys import Keys
@@ -10,7 +11,10 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def holder(snapshot: Snapshot, group: str, server: str) -> str | None:
-    """Return the server that holds, or may still hold, this server group's disk; None if none."""
+    """Return the server that may be using the shared disk in the server group of `server`.
+
+    Return None if no server is using it.
+    """
     pairing = snapshot.specs.pairings.get(group)
     site = pairing.site_of(server) if pairing is not None else None
     if pairing is None or site is None:
@@ -26,9 +30,10 @@ def holder(snapshot: Snapshot, group: str, server: str) -> str | None:
 
 
 def roles(snapshot: Snapshot, group: str) -> tuple[int, int] | None:
-    """Return the epochs of the group and its derived group; a disk changes hands only with them.
+    """Return the current epochs of a hybrid disk's group and of its standby group.
 
-    Return None when they are unknown, and for groups without a hybrid disk.
+    A disk passes to another server only when one of these epochs changes. Return None if they are
+    unknown, or if the group has no hybrid disk.
     """
     pairing = snapshot.specs.pairings.get(group)
     if pairing is None:
@@ -41,9 +46,10 @@ def roles(snapshot: Snapshot, group: str) -> tuple[int, int] | None:
 
 
 def at_rest(snapshot: Snapshot, group: str, server: str) -> tuple[int, int] | None:
-    """Return the current `roles` if no server holds this server group's disk; otherwise None.
+    """Return the epochs of a hybrid disk's two groups if the disk on this side is unused.
 
-    Data read from the disk stays valid while the roles stay the same.
+    Return None if a server holds the disk. Data read from an unused disk stays valid as long as
+    both epochs are unchanged.
     """
     pairing = snapshot.specs.pairings.get(group)
     if pairing is None or pairing.site_of(server) is None:

@@ -1,7 +1,8 @@
 """Finds the authoritative side of a new, renamed or re-created mirror without a valid record.
 
-A record follows its disks to their new name. Without one, the reports of both sides decide, but
-only if they are unambiguous. Everything else waits for `mirror discard` or `mirror promote`.
+If the resource was renamed, its old record is reused. Without an old record, the reports of both
+sides decide, provided that they are unambiguous. In all other cases an operator must run `mirror
+discard` or `mirror promote`.
 """
 
 from collections.abc import Iterator, Mapping
@@ -27,7 +28,10 @@ from specs.resource import Resource
 
 
 def plan_mirror_records(snapshot: Snapshot, keys: Keys) -> list[Write]:
-    """Return the coordinator's writes. One source is set at a time, because it may move records."""
+    """Return the coordinator's writes that record which side of a mirror has the valid data.
+
+    Only one mirror is handled per decision, because handling it may move other records.
+    """
     is_readable = not any(key.startswith(keys.mirror("")) for key in snapshot.unreadable)
     if is_readable and snapshot.mirror_status and waiting(snapshot) is None:
         if superseded := list(_superseded(snapshot, keys)):
@@ -40,7 +44,10 @@ def plan_mirror_records(snapshot: Snapshot, keys: Keys) -> list[Write]:
 
 
 def _superseded(snapshot: Snapshot, keys: Keys) -> Iterator[Write]:
-    """Delete records of former names: after a rollback they could name a side that is stale now."""
+    """Yield writes that delete the records left under a mirror's former names.
+
+    After a rollback of the specs, such a record could name a side whose data is now stale.
+    """
     resources = snapshot.specs.resources
     for name, old in sorted(snapshot.mirrors.items()):
         if name not in resources and any(
@@ -83,9 +90,10 @@ def _decide(snapshot: Snapshot, keys: Keys, resource: Resource) -> list[Write]:
 
 
 def _heirs(record: MirrorRecord, reports: Reports) -> tuple[str, ...]:
-    """Return the sides that hold the data of a record stored under another resource name.
+    """Return the sides of a renamed mirror that hold the data described by its old `record`.
 
-    Every disk in the record must be accounted for. Otherwise it may still be in use elsewhere.
+    Every disk in the record must be accounted for, because a missing disk may still be in use
+    elsewhere.
     """
     found = []
     for side in record.servers:
@@ -102,7 +110,10 @@ def _heirs(record: MirrorRecord, reports: Reports) -> tuple[str, ...]:
 def _by_reports(
     sides: Mapping[str, MirrorStatus], claims: list[MirrorRecord]
 ) -> tuple[tuple[str, ...], str]:
-    """Return the authoritative sides, and why. `claims` are earlier records about these disks."""
+    """Return (the sides with the valid data, the reason), judged by the servers' reports.
+
+    `claims` are earlier mirror records that refer to the same disks.
+    """
     kept = [name for name, side in sides.items() if not is_blank(side) and not side.discard]
     if len(kept) == 1 and (only := sides[kept[0]]).consistent:
         if any(side.discard for side in sides.values()):

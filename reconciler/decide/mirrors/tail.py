@@ -1,8 +1,8 @@
 """Protects the last writes of an asynchronous mirror when its group is released.
 
-Invariant: a group is released only if, for each such mirror that had a primary at this epoch, the
-agent saw the secondary receive everything, or the record names this side alone. A restarted agent
-has seen nothing.
+Invariant: if the owner was primary at this epoch, it releases the group only in one of two cases.
+Either its agent saw the secondary receive all writes, or the mirror's record names the primary as
+the only current side. A restarted agent cannot rely on what its predecessor saw.
 """
 
 from collections.abc import Iterator
@@ -37,9 +37,10 @@ def _served(snapshot: Snapshot, owned: Ownership) -> Iterator[tuple[str, Stored[
 def _served_and_removed(
     snapshot: Snapshot, owned: Ownership
 ) -> Iterator[tuple[str, Stored[MirrorRecord]]]:
-    """Yield the results of `_served` for mirrors that were removed from the specs.
+    """Yield (side, record) for each asynchronous mirror that was removed from the specs.
 
-    A rollback would bring their records back into use.
+    Only mirrors for which the group's owner was primary are included. Their records still matter,
+    because a rollback of the specs would bring them back into use.
     """
     owner, records = owned.owner or "", snapshot.mirrors
     sides = {n for n, one in snapshot.specs.server_groups.items() if owner in one.spec.servers}
@@ -56,7 +57,11 @@ def _served_and_removed(
 
 
 def keep_tail(snapshot: Snapshot, keys: Keys, ownership: Stored[Ownership]) -> Write | None:
-    """Return the next write that must be stored before the release; None if there is none."""
+    """Return the next mirror record to store before the group is released, or None.
+
+    The record marks this side as the only current one, if an asynchronous secondary may lack the
+    last writes.
+    """
     group, epoch = ownership.record.group, ownership.record.epoch
     for side, stored in _served(snapshot, ownership.record):
         old = stored.record
@@ -77,7 +82,11 @@ def keep_tail(snapshot: Snapshot, keys: Keys, ownership: Stored[Ownership]) -> W
 
 
 def tail_depends(snapshot: Snapshot, keys: Keys, group: str) -> tuple[tuple[str, int], ...]:
-    """Return the records that the release must compare, because the agent's cache may be stale."""
+    """Return the (key, revision) pairs of the records of the group's asynchronous mirrors.
+
+    The transaction that releases the group must compare them, because the agent's cache may be
+    stale.
+    """
     names = {name for name, one in snapshot.mirrors.items() if one.record.async_group == group}
     for name, resource in snapshot.specs.resources_of(group).items():
         if (mirror := resource.spec.mirror()) is not None and mirror.asynchronous:

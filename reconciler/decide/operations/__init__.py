@@ -1,4 +1,4 @@
-"""Operations: one-time requests (move, stop, fence, drain), and how each one ends.
+"""Processes operations, which are one-time requests such as move, stop, fence or drain.
 
-Imports everything that an operation can be about. Begin with `plan`.
+This package imports the packages for all possible targets of an operation. Start reading at `plan`.
 """

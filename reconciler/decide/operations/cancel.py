@@ -1,7 +1,7 @@
 """Cancels an operation that has not taken effect yet.
 
-Only the coordinator ends an operation, in the decision that would otherwise act on it. So
-*cancelled* can be relied on.
+Only the coordinator cancels an operation, in the same decision that would otherwise carry it out.
+An operation reported as *cancelled* has therefore certainly not taken effect.
 """
 
 from dataclasses import dataclass
@@ -18,14 +18,14 @@ from reconciler.decide.snapshot import Snapshot
 
 @dataclass(frozen=True, slots=True)
 class CancelPlan:
-    """The writes that cancel operations; `ended` are the ids of all operations that they end."""
+    """The writes that cancel operations, and the ids (`ended`) of the operations they finish."""
 
     writes: tuple[Write, ...] = ()
     ended: frozenset[str] = frozenset()
 
 
 def plan_cancels(snapshot: Snapshot, keys: Keys) -> CancelPlan:
-    """End each request to cancel, and the operation that it cancels."""
+    """Plan the writes that complete each cancel request and cancel the operation that it names."""
     writes: list[Write] = []
     ended: set[str] = set()
     for stored in open_operations(snapshot):

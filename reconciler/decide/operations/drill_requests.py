@@ -50,7 +50,10 @@ class _Case:
     def ended(
         self, drill: Stored[Drill], step: DrillStep, passed: bool, found: str | Advice
     ) -> tuple[Write, list[Write]]:
-        """End the drill and the operation with the same verdict. The drill's record is kept."""
+        """Finish the drill, and return (the operation's write, the drill record's writes).
+
+        Both get the same result. The drill's record stays in the store.
+        """
         detail = str(found)
         record = drill.record.model_copy(
             update={
@@ -78,7 +81,7 @@ class _Case:
 def drill_step(
     snapshot: Snapshot, keys: Keys, stored: Stored[Operation]
 ) -> tuple[Write | None, list[Write]]:
-    """Return the next state of the operation, and of the drill's records."""
+    """Advance a fence drill, and return (the operation's write or None, the other writes)."""
     server = stored.record.target.removeprefix("server/")
     case, drill = _Case(snapshot, keys, stored, server), snapshot.drills.get(server)
     if stored.record.phase is OperationPhase.PENDING:
@@ -95,9 +98,9 @@ def drill_step(
 
 
 def refusal(snapshot: Snapshot, server: str) -> Advice | None:
-    """Explain why this server must not be drilled now, and what helps; None if it may.
+    """Explain why a fence drill of the server is refused, with advice; None if it is allowed.
 
-    Whether the store keeps its majority is checked elsewhere.
+    The store's quorum is not checked here.
     """
     spec, look = snapshot.specs.servers.get(server), "clusterctl fence status"
     if spec is None:

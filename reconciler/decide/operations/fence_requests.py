@@ -22,7 +22,7 @@ from reconciler.decide.servers.membership import (
 from reconciler.decide.snapshot import LocalProbe, Snapshot, Stored
 
 JUDGE_WITHIN_S = 10.0
-"""How long a confirmation waits for a coordinator that is running late, which is usually brief."""
+"""How many seconds a `confirm-fence` request waits for a stalled coordinator to catch up."""
 
 
 def fence_step(snapshot: Snapshot, keys: Keys, stored: Stored[Operation]) -> Write | None:
@@ -50,7 +50,11 @@ def fence_step(snapshot: Snapshot, keys: Keys, stored: Stored[Operation]) -> Wri
 def confirm_step(
     snapshot: Snapshot, keys: Keys, stored: Stored[Operation]
 ) -> tuple[Write | None, Iterable[Effect], Iterable[Write]]:
-    """Accept an operator's confirmation that a server is off, unless it shows signs of life."""
+    """Process an operator's confirmation that a server is off.
+
+    It is refused if the server shows signs of life. Return (the operation's write or None, the
+    address probes to run, the writes that record the server as off).
+    """
     operation = stored.record
     victim = operation.target.removeprefix("server/")
     problem = unreadable(snapshot, keys.session(victim), keys.fence(victim))
@@ -103,7 +107,7 @@ def confirm_step(
 
 
 def _may_judge_soon(snapshot: Snapshot, victim: str, asked_at: float) -> bool:
-    """Return whether a recent confirmation is blocked only because this server was running late."""
+    """Return whether a recent `confirm-fence` request is blocked only by a stall of this server."""
     peer = snapshot.peers.peers.get(victim)
     if can_judge(snapshot) or peer is None or snapshot.now - asked_at >= JUDGE_WITHIN_S:
         return False
@@ -111,7 +115,7 @@ def _may_judge_soon(snapshot: Snapshot, victim: str, asked_at: float) -> bool:
 
 
 def _why_not_off(snapshot: Snapshot, victim: str, probe: LocalProbe) -> str | None:
-    """Explain which part of a silent server may still respond; None if none does."""
+    """Describe a sign that the silent server `victim` may still be running; None without one."""
     if probe.error:
         return (
             f"{snapshot.me} cannot check whether addresses of {victim} still answer: {probe.error}"
@@ -125,7 +129,7 @@ def _why_not_off(snapshot: Snapshot, victim: str, probe: LocalProbe) -> str | No
 
 
 def _why_not_silent(snapshot: Snapshot, victim: str) -> str | None:
-    """Explain why not all servers report this one as silent; None if all do."""
+    """Explain why not all servers agree that `victim` is silent; None if they agree."""
     if victim == snapshot.me:
         return f"{victim} is not off: it is the coordinator right now"
     if victim not in snapshot.specs.servers:

@@ -1,7 +1,7 @@
 """Makes an operator's start, move or stop wait for other groups, unless `preempt` is set.
 
-Groups wait without an operator, too; see `ownership.waits`. Here the request itself waits, so that
-the operator sees why and can cancel it.
+The request stays pending, so that the operator can see the reason and cancel it. `ownership.waits`
+handles the same waits for automatic starts and stops.
 """
 
 from reconciler.decide.actions import Advice, Write
@@ -13,9 +13,10 @@ from reconciler.decide.snapshot import Snapshot, Stored
 
 
 def others_before(snapshot: Snapshot, operation: Operation) -> Wait | None:
-    """Return what the request must wait for; None if nothing, if it preempts, or if it has begun.
+    """Return the operation's wait for other groups, or None if it need not wait.
 
-    Requests from monitors and final actions never wait.
+    An operation does not wait if it has `preempt` set, has already begun, or was requested by a
+    monitor or a final action.
     """
     scope, _, name = operation.target.partition("/")
     waits = operation.phase is OperationPhase.PENDING and not operation.preempt
@@ -36,7 +37,10 @@ def others_before(snapshot: Snapshot, operation: Operation) -> Wait | None:
 def wait_step(
     snapshot: Snapshot, keys: Keys, stored: Stored[Operation], wait: Wait
 ) -> Write | None:
-    """Return the next state of a waiting request. A stop may fail when its wait times out."""
+    """Return the write that records what the operation waits for; None if that is unchanged.
+
+    If a stop has waited too long and may not proceed, the write marks it as failed.
+    """
     text = "; ".join(wait.reasons)
     if wait.refused and stored.record.kind is OperationKind.STOP:
         advice = Advice(text, f"clusterctl stop group/{wait.first}")

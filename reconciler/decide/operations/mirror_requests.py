@@ -1,8 +1,11 @@
-"""Requests about a mirrored disk: which server carries one out, and how it ends.
+"""Processes an operator's requests about a mirrored disk, such as resync or promote.
 
-The coordinator names the server (`to`). That server's agent asks its engine and reports the result
-in its status (`loops.mirror_reporter`), and the coordinator ends the operation. Only a promotion
-that gives data up changes the record of who has all data; nobody runs the group then.
+The coordinator assigns the request to a server (`to`). That server's agent passes it to the mirror
+engine, and reports the result in its status (`loops.mirror_reporter`). The coordinator then
+completes the operation.
+
+Only a promotion that discards data changes the record of which servers have all data. The group
+runs nowhere at that time.
 """
 
 from dataclasses import dataclass
@@ -38,7 +41,7 @@ BY_OWNER = (
     OperationKind.MIRROR_VERIFY,
     OperationKind.MIRROR_LIMIT,
 )
-"""The requests that the primary carries out. All others name their server."""
+"""The mirror requests that the primary carries out. Other requests must name a server."""
 
 MIRROR_KINDS = (
     *BY_OWNER,
@@ -52,10 +55,11 @@ MAX_ISOLATION_S = 7 * 86400.0
 
 @dataclass(frozen=True, slots=True)
 class MirrorStep:
-    """One step of a mirror request.
+    """The next step of a request about a mirrored disk.
 
-    `result` (ok, message) ends it, `to` begins it on that server, and without either it continues.
-    `record` is stored together with a successful result.
+    If `result` is set, the request finishes with that (ok, message). If `to` is set, the request
+    starts on that server. If neither is set, it keeps running. `record` is stored together with a
+    successful result.
     """
 
     result: tuple[bool, str | Advice] | None = None
@@ -64,7 +68,10 @@ class MirrorStep:
 
 
 def mirror_step(snapshot: Snapshot, keys: Keys, operation: Operation) -> MirrorStep:
-    """Return a mirror request's next step: refuse or begin it if pending, else check its result."""
+    """Return the next step of a request about a mirrored disk.
+
+    A pending request is refused or started. For a running request, the reported result is checked.
+    """
     name = operation.target.removeprefix("resource/")
     resource = snapshot.specs.resources.get(name)
     if resource is None:
@@ -98,7 +105,7 @@ def _sides(snapshot: Snapshot, resource: Resource) -> list[str]:
 
 
 def _owner(snapshot: Snapshot, group: str) -> str | None:
-    """Return who runs the group, or may still run it."""
+    """Return the server that runs, or may still run, the group; None if there is none."""
     stored = snapshot.ownerships.get(group)
     if stored is None or stored.record.owner is None:
         return None
@@ -133,7 +140,10 @@ def _why_not(
 
 
 def _isolated(snapshot: Snapshot, resource: Resource) -> Advice | None:
-    """Refuse to copy or compare a side that is isolated as a snapshot."""
+    """Return a refusal if a side of the mirror is isolated as a snapshot; otherwise None.
+
+    An isolated side must not be resynchronised or verified.
+    """
     name = resource.metadata.name
     for server in _sides(snapshot, resource):
         status = mirror_status(snapshot, server, name)
@@ -160,7 +170,10 @@ def _why_not_discard(snapshot: Snapshot, resource: Resource, to: str, serves: bo
 
 
 def _why_not_choose_other(snapshot: Snapshot, resource: Resource, to: str) -> str | None:
-    """Explain why a side must not be discarded: the other is not known to hold usable data."""
+    """Explain why the data on server `to` must not be discarded; None if it may be.
+
+    It must not be discarded unless the other side is known to hold usable data.
+    """
     for server, status in reports_of(snapshot, resource).items():
         if status is None:
             return f"{server} has not reported what its disk holds"
@@ -244,7 +257,10 @@ def _promoted(snapshot: Snapshot, resource: Resource, to: str) -> str:
 def _forced(
     snapshot: Snapshot, keys: Keys, operation: Operation, resource: Resource, told: MirrorResult
 ) -> Write:
-    """Write the mirror record that the operator forces, unless the group got an owner meanwhile."""
+    """Return the write that makes the operator's chosen side the mirror's only current side.
+
+    The write fails if the group has got an owner in the meantime.
+    """
     name, group = resource.metadata.name, resource.spec.group
     stored, side = snapshot.mirrors.get(name), side_of(snapshot, resource, operation.to or "") or ""
     given_up = stored.record.servers if stored else ()

@@ -9,9 +9,10 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def refusal_by_pause(snapshot: Snapshot, operation: Operation) -> Advice | None:
-    """Explain why a pause refuses this request; None if it may begin, or has begun.
+    """Explain why a pause (maintenance mode) forbids this operation.
 
-    The drain of a server that is shutting down cannot wait.
+    Return None if the operation is allowed or has already begun. Draining a server that is shutting
+    down is always allowed, because it cannot be postponed.
     """
     if operation.phase is not OperationPhase.PENDING:
         return None

@@ -51,7 +51,8 @@ KEEP_FINISHED_S = 3600.0
 class OperationsPlan:
     """The next steps of all operations.
 
-    `ended` are the ids that this plan finishes or refuses; they have no further effect.
+    `ended` holds the ids of the operations that this plan finishes or refuses. The rest of the
+    decision ignores these operations.
     """
 
     writes: tuple[Write, ...] = ()
@@ -62,9 +63,9 @@ class OperationsPlan:
 
 
 def operation_for(snapshot: Snapshot, group: str, ended: Set[str]) -> Operation | None:
-    """Return the oldest open operation for this group, unless it ends now.
+    """Return the group's oldest open operation, which is processed before all later ones.
 
-    The others wait for it.
+    Return None if there is none, or if this decision finishes it (its id is in `ended`).
     """
     for stored in open_operations(snapshot):
         if recovery_before(snapshot, stored.record) or others_before(snapshot, stored.record):
@@ -80,10 +81,11 @@ def plan_operations(
     just_fenced: Set[str] = frozenset(),
     cancelled: Set[str] = frozenset(),
 ) -> OperationsPlan:
-    """Plan everything about operations except the changes of ownership.
+    """Plan the next step of every operation, except for changes of group ownership.
 
-    `just_fenced`: servers whose fence record this decision writes already, so that no confirmation
-    may write it too. `cancelled`: ids that this decision ends already.
+    `just_fenced` lists the servers whose fence record this decision already writes; a
+    `confirm-fence` must not write that record again. `cancelled` holds the ids of operations that
+    this decision already cancels.
     """
     writes: list[Write] = []
     effects: list[Effect] = []
@@ -140,10 +142,11 @@ def _step_with_records(
     settled: set[str],
     earlier: Sequence[Write],
 ) -> tuple[Write | None, Iterable[Write], Iterable[Effect]] | None:
-    """Plan an operation that may also write records of its server or its mirror.
+    """Plan an operation that may also write records of a server or a mirror.
 
-    Return (its own record, the other records, effects), or None if an earlier operation on the same
-    object is first. `settled` are the servers whose fence record is written already.
+    Return (the operation's write, the other writes, the effects). Return None if an earlier
+    operation on the same object must go first. `settled` lists the servers whose fence record this
+    decision already writes.
     """
     operation = stored.record
     if operation.kind is OperationKind.FENCE:
@@ -169,7 +172,10 @@ def _step_with_records(
 
 
 def _clear_server(snapshot: Snapshot, keys: Keys, stored: Stored[Operation]) -> Write:
-    """Complete a `clear` of a server. The server resets its own count when it sees the result."""
+    """Return the write that completes the operation `clear server/NAME`.
+
+    When that server sees the result, it resets its count of final actions.
+    """
     server = stored.record.target.removeprefix("server/")
     known = server in snapshot.specs.servers
     text = f"the count of final actions of {server} was reset"
@@ -247,7 +253,7 @@ def _unready(
 
 
 def _taking_along(snapshot: Snapshot, name: str, found: Candidate, places: Places) -> Candidate:
-    """Return the candidate, marked ineligible if a colocated group could not follow."""
+    """Return the candidate server, marked ineligible if a colocated group could not move there."""
     left = left_behind(snapshot, name, found.server, places) if found.eligible else None
     return found.model_copy(update={"eligible": False, "reason": left}) if left else found
 
@@ -255,7 +261,11 @@ def _taking_along(snapshot: Snapshot, name: str, found: Candidate, places: Place
 def _needless_result(
     snapshot: Snapshot, operation: Operation, name: str, record: Ownership | None
 ) -> tuple[bool, str | Advice] | None:
-    """Return (ok, message) if the group is already at its target, or is stopped and cannot move."""
+    """Return (ok, message) if the operation has nothing to do; otherwise None.
+
+    That is the case if the group is already where it was requested, or if it is stopped and so
+    cannot be moved.
+    """
     owner = record.owner if record else None
     stopping = record is not None and record.releasing and record.wanted is Wanted.OFFLINE
     if operation.kind is OperationKind.MOVE and owner is None:
@@ -333,7 +343,10 @@ def _resource_step(
 
 
 def stopped_resources(snapshot: Snapshot, group: str, record: Ownership) -> tuple[str, ...]:
-    """Return the group's stopped resources after the open operations on single resources."""
+    """Return the group's resources that are to stay stopped.
+
+    The result includes the effect of open requests to start or stop individual resources.
+    """
     stopped = set(record.stopped_resources)
     report = snapshot.group_status.get((record.owner or "", group))
     if stopped and report is not None and report.revision == snapshot.specs.revision:
@@ -357,7 +370,10 @@ def stopped_resources(snapshot: Snapshot, group: str, record: Ownership) -> tupl
 def _drain_step(
     snapshot: Snapshot, keys: Keys, stored: Stored[Operation]
 ) -> tuple[Write | None, list[Write]]:
-    """Advance a drain. The cordon is stored as it starts, and makes the groups leave."""
+    """Advance a drain or undrain, and return (the operation's write or None, other writes).
+
+    A drain begins by storing the server's cordon record, which makes its groups move away.
+    """
     operation = stored.record
     server = operation.target.removeprefix("server/")
     if server not in snapshot.specs.servers:

@@ -16,7 +16,7 @@ MAX_WAIT_S = 1.0
 
 
 def waits_for_target(snapshot: Snapshot, stored: Stored[Operation]) -> bool:
-    """Return whether this moves a running group to a server that is still preparing it."""
+    """Return whether the operation is a move that waits for its target to prepare the group."""
     move = stored.record
     if not _may_wait(move) or snapshot.now >= stored.seen_at + MAX_WAIT_S:
         return False
@@ -41,13 +41,13 @@ def _may_wait(operation: Operation) -> bool:
 
 
 def waits_end(snapshot: Snapshot) -> list[float]:
-    """Return when waiting moves proceed without their target's report."""
+    """Return the time at which each waiting move proceeds even if its target is not prepared."""
     moves = open_moves(snapshot).values()
     return [one.seen_at + MAX_WAIT_S for one in moves if waits_for_target(snapshot, one)]
 
 
 def own_preparations(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
-    """Report the waiting moves for which this server has finished preparing."""
+    """Return the write that reports for which pending moves this server is prepared."""
     key, stored = keys.preparation(snapshot.me), snapshot.preparations.get(snapshot.me)
     if not snapshot.local_prepared or unreadable(snapshot, key):
         return ()

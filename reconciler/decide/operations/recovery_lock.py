@@ -1,6 +1,7 @@
 """Makes operations wait for a monitor's recovery of their group, unless `preempt` is set.
 
-The coordinator uses it through `plan`. The recovery itself uses it to end when it is preempted.
+The coordinator calls this module through `plan`. A running recovery calls it to find out whether an
+operation has preempted it.
 """
 
 from reconciler.decide.memo import memoized
@@ -12,7 +13,10 @@ GROUP_KINDS = (OperationKind.MOVE, OperationKind.START, OperationKind.STOP)
 
 
 def recovery_before(snapshot: Snapshot, operation: Operation) -> str:
-    """Explain which recovery an operation waits for; "" if none, if it preempts, or has begun."""
+    """Describe the monitor recovery that the operation must wait for; "" if there is none.
+
+    An operation does not wait if it has `preempt` set or has already begun.
+    """
     waits = operation.phase is OperationPhase.PENDING and not operation.preempt
     if not waits or operation.kind not in GROUP_KINDS:
         return ""
@@ -30,7 +34,10 @@ def group_of(snapshot: Snapshot, operation: Operation) -> str:
 
 @memoized
 def recovery_of(snapshot: Snapshot, group: str) -> str:
-    """Describe the group's recovery in progress. Only that of a healthy owner counts."""
+    """Describe the monitor recovery that is running for the group; "" if there is none.
+
+    A recovery counts only while the group's owner is healthy.
+    """
     stored = snapshot.ownerships.get(group)
     owner = stored.record.owner if stored else None
     if owner is None or standing(snapshot, owner) is not Standing.ONLINE:
@@ -42,7 +49,7 @@ def recovery_of(snapshot: Snapshot, group: str) -> str:
 
 
 def preempted_by(snapshot: Snapshot, groups: tuple[str, ...]) -> str:
-    """Return who wants a recovery of these groups to end now; "" if nobody does."""
+    """Return who requested an operation that preempts the recovery of these groups, or ""."""
     for stored in snapshot.operations.values():
         operation = stored.record
         is_open = operation.preempt and operation.finished_wall is None

@@ -22,7 +22,10 @@ def open_operations(snapshot: Snapshot) -> list[Stored[Operation]]:
 def finish(
     snapshot: Snapshot, keys: Keys, stored: Stored[Operation], ok: bool, result: str | Advice
 ) -> Write:
-    """End an operation. The command of an `Advice` is stored in a field of its own, too."""
+    """Return the write that completes an operation with the given result.
+
+    If `result` is an `Advice`, its suggested command is also stored in `next_command`.
+    """
     record = stored.record.model_copy(
         update={
             "phase": OperationPhase.DONE if ok else OperationPhase.FAILED,
@@ -61,7 +64,10 @@ def running(keys: Keys, stored: Stored[Operation]) -> Write | None:
 def waiting_for(
     keys: Keys, stored: Stored[Operation], reason: str, since_wall: float = 0.0
 ) -> Write | None:
-    """Record what the operation waits for, once per reason, and optionally since when."""
+    """Return the write that records why the operation waits; None if that is already stored.
+
+    `since_wall`, if given, is stored as the start of the wait.
+    """
     if stored.record.result == reason:
         return None
     changes = {"result": reason, "waits_since_wall": since_wall or stored.record.waits_since_wall}

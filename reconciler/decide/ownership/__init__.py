@@ -1,5 +1,5 @@
-"""Groups: who may run each one, and at which epoch. The coordinator decides it.
+"""Decides, on the coordinator, which server may run each group and at which epoch.
 
-Imports `servers` and `mirrors`. Begin with `plan`, which branches over the situations of a group;
-`grant` chooses a server, `retry` says when a group that failed is tried again.
+This package imports `servers` and `mirrors`. Start reading at `plan`, which selects the rule for a
+group's situation. `grant` chooses a server, and `retry` decides when a failed group is retried.
 """

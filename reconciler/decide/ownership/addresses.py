@@ -23,7 +23,10 @@ def moves_by_itself(snapshot: Snapshot, group: str) -> bool:
 
 @memoized
 def addresses_of(snapshot: Snapshot, group: str) -> list[Attachment]:
-    """Return the addresses that affect the group's placement: its own and its followers'."""
+    """Return the floating addresses that affect where the group is placed.
+
+    These include the addresses of the groups that are colocated with it.
+    """
     found = own_addresses(snapshot, group)
     for other in snapshot.specs.relations.followers.get(group, ()):
         stored = snapshot.ownerships.get(other)
@@ -37,7 +40,10 @@ def reach(snapshot: Snapshot, server: str, address: Attachment) -> Reach:
 
 
 def cut_off(snapshot: Snapshot, group: str, server: str | None) -> list[Attachment]:
-    """Return those of `addresses_of` that are known to be unreachable on the server."""
+    """Return the group's floating addresses that are known to be unreachable on the server.
+
+    The addresses of its colocated groups are included.
+    """
     if not server or not losses(snapshot):
         return []
     return [one for one in addresses_of(snapshot, group) if reach(snapshot, server, one).is_cut_off]
@@ -63,7 +69,11 @@ def would_lose(snapshot: Snapshot, group: str, server: str) -> str | None:
 
 
 def restores(snapshot: Snapshot, group: str, owner: str | None, server: str) -> bool:
-    """Return whether the server reaches all addresses that the owner does, and one that it lost."""
+    """Return whether moving the group from `owner` to `server` would improve its reachability.
+
+    That is the case if at least one floating address becomes reachable and none becomes
+    unreachable.
+    """
     lost = cut_off(snapshot, group, owner)
     if not lost:
         return False

@@ -37,9 +37,9 @@ KEPT_FAILURES = 20
 
 @dataclass(frozen=True, slots=True)
 class GroupPlan:
-    """The plan for one group: a new ownership record and a verdict, each None if there is none.
+    """The plan for one group: its new ownership record and its new verdict; each may be None.
 
-    `keep_verdict` leaves a stored verdict unchanged, because this decision has no newer
+    `keep_verdict` means that the stored verdict stays unchanged, because this decision has no newer
     information. `leaves` means that the group will leave its server once other groups have stopped.
     """
 
@@ -94,9 +94,9 @@ def unreadable_case(snapshot: Snapshot, keys: Keys, name: str) -> str | None:
 
 
 def new_failures(snapshot: Snapshot, record: Ownership | None, name: str) -> tuple[Failure, ...]:
-    """Return the group's relevant failures, including the one that ended its last epoch.
+    """Return the group's failures that still count, including any that ended its last epoch.
 
-    Failures under other specs are dropped, because a changed group starts with a clean record.
+    Failures from before the last change of the group's specs are dropped.
     """
     stored = snapshot.verdicts.get(name)
     found = stored.record.failures if stored else ()
@@ -145,7 +145,7 @@ def _last_failure(snapshot: Snapshot, record: Ownership) -> Failure | None:
 
 
 def _was_starting(status: GroupStatus | None, epoch: int, *, restarted: bool) -> bool | None:
-    """Return whether a lost owner had not yet reported the group online; None if unknown."""
+    """Return whether the group was still starting when its owner was lost; None if unknown."""
     if status is None or status.epoch != epoch:
         # After a reboot, the new agent may already have replaced the last report.
         return None if restarted else True
@@ -195,8 +195,8 @@ def ownership_write(
 def _resets(snapshot: Snapshot, old: Ownership, new: Ownership) -> tuple[float, ...]:
     """Return the times within the last hour at which the group caused a server reset.
 
-    Unlike failures, these survive changed specs and `clear`, so that one server after another is
-    not reset.
+    Unlike failures, these times are kept after a spec change or a `clear`. That prevents the group
+    from resetting one server after another.
     """
     known = tuple(wall for wall in old.resets if is_recent(wall, HOUR_S, snapshot.wall))
     status = snapshot.group_status.get((old.owner or "", old.group))
@@ -206,9 +206,10 @@ def _resets(snapshot: Snapshot, old: Ownership, new: Ownership) -> tuple[float, 
 
 
 def with_late_reset(snapshot: Snapshot, record: Ownership) -> tuple[float, ...]:
-    """Return `resets`, plus a reset in the previous epoch that was reported late.
+    """Return the times of the server resets that the group caused, including a late report.
 
-    The report and the loss of its server reach the coordinator in any order.
+    The coordinator may learn that a server was lost before it learns that the server could not stop
+    the group. Such a reset from the previous epoch is added to `record.resets`.
     """
     is_noted = any(wall >= record.since_wall for wall in record.resets)
     if is_noted or not is_recent(record.since_wall, STEADY_S, snapshot.wall):
@@ -219,7 +220,7 @@ def with_late_reset(snapshot: Snapshot, record: Ownership) -> tuple[float, ...]:
 
 @memoized
 def stuck_epochs(snapshot: Snapshot) -> set[tuple[str, int]]:
-    """Return each (group, epoch) that a server reports it cannot stop."""
+    """Return the (group, epoch) pairs for which a server has reported a failed stop."""
     return {
         (group, status.epoch)
         for (server, group), status in snapshot.group_status.items()
@@ -254,7 +255,10 @@ def verdict_of(
 def waiting(
     case: GroupCase, phase: Phase, cause: str, wait: Wait, found: tuple[Candidate, ...] = ()
 ) -> GroupPlan:
-    """Report that the group waits for others, for which ones, since when, and what follows."""
+    """Return a plan whose verdict says that the group is waiting for other groups.
+
+    The verdict names those groups, the start of the wait, and what happens after the timeout.
+    """
     look = f"clusterctl why group/{wait.first}"
     reasons = (cause, *wait.reasons)
     verdict = verdict_of(case, phase, reasons, found, look, wait.goes_on_wall, is_hint=True)
@@ -265,7 +269,10 @@ def waiting(
 
 
 def quiet(case: GroupCase) -> Verdict | None:
-    """Return a verdict only if there are recent failures or a waiting resource; otherwise None."""
+    """Return the verdict for a group that is running normally; usually that is None.
+
+    A verdict is needed only if the group has recent failures or a resource that cannot start yet.
+    """
     waits = why_withheld(case.record) if case.record is not None else ()
     if lost := repeated_losses(case.failures, case.snapshot.wall):
         waits = (*waits, f"its server was lost {lost} times within a minute of starting the group")

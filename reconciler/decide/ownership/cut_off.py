@@ -24,7 +24,10 @@ from reconciler.decide.servers.reach import losses
 
 
 def escape(case: GroupCase) -> Cause | None:
-    """Return why the group should leave its owner; None if it need not, or cannot."""
+    """Return the cause for moving a group whose floating address is unreachable on its owner.
+
+    Return None if the group need not move, or cannot move.
+    """
     snapshot, owner = case.snapshot, case.owner or ""
     lost = addresses.cut_off(snapshot, case.name, owner)
     if not lost or not addresses.moves_by_itself(snapshot, case.name):
@@ -36,9 +39,10 @@ def escape(case: GroupCase) -> Cause | None:
 
 
 def _is_out_of_touch(case: GroupCase) -> bool:
-    """Return whether the owner is heard on no network, so that it could not report a lost link.
+    """Return whether the owner's heartbeats arrive on no network.
 
-    It would read the request for a release only when its networks are back, and stop for nothing.
+    Such an owner cannot report a lost link. It would see a request to release the group only after
+    its networks are back, and would then stop the group needlessly.
     """
     snapshot, owner = case.snapshot, case.owner or ""
     peer = snapshot.peers.peers.get(owner)
@@ -53,7 +57,7 @@ def _is_out_of_touch(case: GroupCase) -> bool:
 
 
 def _candidates(case: GroupCase) -> tuple[Candidate, ...]:
-    """Return the servers in the order in which the grant after a release would choose them."""
+    """Return the candidate servers for the group, in the order in which they would be chosen."""
     return candidates(case.snapshot, case.name, replace(case.placing(case.owner), failover=True))
 
 
@@ -72,10 +76,11 @@ def _is_better(case: GroupCase, server: str) -> bool:
 
 
 def _may_lose_writes(case: GroupCase, server: str) -> bool:
-    """Return whether the move crosses an asynchronous mirror that an older agent serves.
+    """Return whether moving the group to `server` could lose writes of an asynchronous mirror.
 
-    If replication and the store both fail during the stop, its release leaves the last writes
-    behind. A network fault makes that too likely for a move that nobody asked for.
+    The risk exists if the primary runs an older agent. If replication and the store both fail
+    during the stop, that agent releases the group without its last writes. During a network fault
+    this is too likely for an automatic move.
     """
     snapshot, owner = case.snapshot, case.owner or ""
     session = session_of(snapshot, owner)
@@ -91,10 +96,10 @@ def _may_lose_writes(case: GroupCase, server: str) -> bool:
 
 
 def _mirrors_follow(case: GroupCase, group: str, server: str) -> bool:
-    """Return whether the mirrors can still replicate the last writes to the server.
+    """Return whether the group's mirrors can still replicate their last writes to `server`.
 
-    The fault may have cut the replication too, before the mirror's record says so. The group would
-    then be stopped for a server that cannot have it.
+    A network fault may also have interrupted replication, before the mirror's record shows it. The
+    group would then be stopped for a move to a server that cannot start it.
     """
     snapshot, owner = case.snapshot, case.owner or ""
     lost = addresses.cut_off(snapshot, case.name, owner)

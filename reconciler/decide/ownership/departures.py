@@ -19,7 +19,7 @@ _stored_places = memoized(places_of)
 
 
 def in_transit(snapshot: Snapshot, group: str) -> bool:
-    """Return whether the group was asked to leave its server and has not got another one yet."""
+    """Return whether the group was asked to leave its server and has no new owner yet."""
     stored = snapshot.ownerships.get(group)
     return stored is not None and stored.record.releasing and stored.record.wanted is Wanted.ONLINE
 
@@ -38,7 +38,7 @@ def followers_on(snapshot: Snapshot, group: str, server: str) -> list[str]:
 
 
 def splits(snapshot: Snapshot, group: str, target: str) -> str | None:
-    """Explain which colocated group could not follow this one to the target."""
+    """Explain which colocated group could not move to `target` with this group; None if all can."""
     here = followers_on(snapshot, group, _owner(snapshot, group))
     for other in here:
         if lack := lacking(snapshot, other).get(target):
@@ -76,7 +76,10 @@ def departs(snapshot: Snapshot, group: str, server: str) -> bool:
 
 @memoized
 def _moves(snapshot: Snapshot) -> dict[str, str]:
-    """Map groups to their accepted move. A move-back was checked when it was requested."""
+    """Map each group that has an accepted move to the id of that operation.
+
+    An open move-back counts as accepted, because it was checked when it was requested.
+    """
     operations = (stored.record for _, stored in sorted(snapshot.operations.items()))
     return {
         one.target.removeprefix("group/"): one.id
@@ -87,7 +90,10 @@ def _moves(snapshot: Snapshot) -> dict[str, str]:
 
 
 def stops_before(snapshot: Snapshot, group: str, places: Places) -> list[StopAfterSpec]:
-    """Return the group's `stopAfter` entries that still run on its server and leave it, too."""
+    """Return the `stopAfter` entries for which the group must wait before it leaves its server.
+
+    They name groups that still run on the same server and are also leaving it.
+    """
     server, bundle_of = places.on.get(group, ""), snapshot.specs.relations.bundle_of
     return [
         entry
@@ -98,9 +104,9 @@ def stops_before(snapshot: Snapshot, group: str, places: Places) -> list[StopAft
 
 
 def needed_elsewhere(snapshot: Snapshot, group: str, server: str) -> list[AfterSpec]:
-    """Return the `after` entries that would block a restart on another server.
+    """Return the `after` dependencies that would keep the group from starting on another server.
 
-    That covers this group, and groups that must move with it or before it.
+    The dependencies of groups that must move with it or before it are included.
     """
     specs, party = snapshot.specs.groups, [group]
     for name in party:
@@ -129,7 +135,7 @@ def _went_ahead(snapshot: Snapshot, group: str, server: str) -> bool:
 
 
 def stops_early(snapshot: Snapshot, group: str, server: str, places: Places) -> bool:
-    """Return whether a follower stops before its leader has moved, because of `stopAfter`."""
+    """Return whether `stopAfter` makes a colocated group stop before the group it follows moves."""
     relations = snapshot.specs.relations
     leader = relations.leader.get(group, "")
     if places.on.get(leader) == server and (
@@ -159,9 +165,9 @@ def stop_partners(snapshot: Snapshot) -> dict[str, list[str]]:
 
 
 def about_to_stop(snapshot: Snapshot, record: Ownership | None) -> list[str]:
-    """Return the groups in this one's `after` that have yet to leave the server that it left.
+    """Return the groups that this group starts after, and that still have to leave its old server.
 
-    They are online, but will stop soon.
+    They are online now but will stop soon, so they do not satisfy the `after` dependency.
     """
     if record is None or record.migrates_to or not in_transit(snapshot, record.group):
         return []  # A machine that has migrated must not be kept waiting.
@@ -179,7 +185,7 @@ def about_to_stop(snapshot: Snapshot, record: Ownership | None) -> list[str]:
 
 
 def heads_for(snapshot: Snapshot, group: str) -> str | None:
-    """Return the server that a group in transit would get now."""
+    """Return the server that would be chosen now for a group that is moving, or None."""
     stored = snapshot.operations.get(snapshot.ownerships[group].record.operation)
     requested = stored.record.to if stored and stored.record.is_open else None
     placing = Placing(previous=_owner(snapshot, group), by_operator=requested is not None)
@@ -188,7 +194,10 @@ def heads_for(snapshot: Snapshot, group: str) -> str | None:
 
 
 def ahead_of_leader(snapshot: Snapshot, group: str) -> str | None:
-    """Return where the group's leader is moving to, so that the group need not move twice."""
+    """Return the destination of the group that `group` is colocated with, or None.
+
+    Placing `group` there directly saves it a second move.
+    """
     leader = snapshot.specs.relations.leader.get(group, "")
     return heads_for(snapshot, leader) if in_transit(snapshot, leader) else None
 

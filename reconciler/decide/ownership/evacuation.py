@@ -18,7 +18,11 @@ REST_S = 3600.0
 
 
 def evacuation(case: GroupCase, record: Ownership) -> Cause | GroupPlan | None:
-    """Return why the group leaves its unhealthy owner, or the plan to stay; otherwise None."""
+    """Decide whether the group moves off an unhealthy owner.
+
+    Return a `Cause` if it must move, a `GroupPlan` if it stays, and None if this rule does not
+    apply.
+    """
     snapshot, owner = case.snapshot, record.owner or ""
     if not snapshot.specs.health_monitors or owner not in snapshot.specs.servers_of(case.name):
         return None

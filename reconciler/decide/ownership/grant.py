@@ -1,6 +1,7 @@
 """Gives a group without an owner to the best candidate, or explains why there is none.
 
-Invariant: every grant is a new epoch, to a session that the transaction compares.
+Invariant: every grant starts a new epoch. Its transaction checks that the new owner's session is
+unchanged.
 """
 
 from collections.abc import Mapping
@@ -170,9 +171,10 @@ def _takeover_cause(case: GroupCase, record: Ownership, proof: Proof) -> Cause:
 
 @dataclass(frozen=True, slots=True)
 class _Choice:
-    """The chosen server, and the earliest time for the grant.
+    """The server chosen for a group, and the earliest time at which it may get the group.
 
-    `partial`: the group failed everywhere, so the next owner runs what it can.
+    `partial` means that the group has failed on all servers, so the next owner runs as many of its
+    resources as it can.
     """
 
     found: tuple[Candidate, ...]
@@ -246,7 +248,10 @@ def _is_unplanned(case: GroupCase, record: Ownership, proof: Proof) -> bool:
 
 
 def _staying(case: GroupCase, record: Ownership, proof: Proof, choice: _Choice) -> _Choice:
-    """Choose the last owner if it is back and a failover would need an operator's approval."""
+    """Return `choice`, changed to the group's last owner if that avoids asking an operator.
+
+    This applies under `failover.mode: ask`, when the last owner was lost and is available again.
+    """
     asks = case.spec.failover.mode == "ask" and _is_unplanned(case, record, proof)
     if not asks or _own_failure(case, record) is not None:
         return choice
@@ -257,7 +262,10 @@ def _staying(case: GroupCase, record: Ownership, proof: Proof, choice: _Choice) 
 def _left_to_operator(
     case: GroupCase, record: Ownership, proof: Proof, cause: Cause, choice: _Choice
 ) -> GroupPlan | None:
-    """Leave the failover to an operator if the group's failover mode requires that."""
+    """Return a plan that waits for an operator, if the group's failover mode requires one.
+
+    Return None if the failover may proceed.
+    """
     previous, chosen = record.owner or record.previous_owner, choice.chosen
     if chosen is None or chosen.server == previous or not _is_unplanned(case, record, proof):
         return None
@@ -278,7 +286,10 @@ def _left_to_operator(
 
 
 def _not_yet(case: GroupCase, cause: Cause, choice: _Choice) -> GroupPlan | None:
-    """Wait for a failed group's next attempt, or for groups that must start before it."""
+    """Return a plan that delays the group's start; None if it may start now.
+
+    The group waits for its retry backoff, or for groups that must start before it.
+    """
     if choice.due_wall > case.snapshot.wall:
         return _wait_for_next_try(case, cause, choice)
     if case.operation is not None and case.operation.preempt:
@@ -292,7 +303,10 @@ def _not_yet(case: GroupCase, cause: Cause, choice: _Choice) -> GroupPlan | None
 
 
 def _no_server(case: GroupCase, cause: Cause, found: tuple[Candidate, ...]) -> GroupPlan:
-    """Report that no server can run the group, and which groups keep it off a healthy one."""
+    """Return a plan whose verdict says that no server can run the group.
+
+    The verdict also names the groups whose placement rules exclude an otherwise healthy server.
+    """
     command, is_hint = _next_command(case)
     reasons: tuple[str, ...] = (cause.text, "no server can run the group now")
     if (drained := drained_copy(case.snapshot, case.name)) is not None:
@@ -364,7 +378,7 @@ def _choose(
 def _has_come_since(snapshot: Snapshot, server: str, failed: Mapping[str, float]) -> bool:
     """Return whether the server joined after the last failure, and the group has not failed on it.
 
-    It may provide what was missing.
+    Such a server may be able to run the group although the others could not.
     """
     session = session_of(snapshot, server)
     last = max(failed.values())
@@ -384,8 +398,8 @@ def _wait_for_next_try(case: GroupCase, cause: Cause, choice: _Choice) -> GroupP
 def proven_resources(snapshot: Snapshot, record: Ownership) -> dict[str, str] | None:
     """Map each resource that has ever started successfully to the digest of its spec.
 
-    That includes those known before and those that the last owner reported. An older agent reports
-    states only.
+    The result merges `record.proven` with the last owner's status. Older agents report no digests,
+    so their active resources are counted with the current spec. None means that nothing is known.
     """
     status = snapshot.group_status.get((record.owner or record.previous_owner or "", record.group))
     if status is None or status.epoch != record.epoch:
@@ -398,9 +412,9 @@ def proven_resources(snapshot: Snapshot, record: Ownership) -> dict[str, str] | 
 
 
 def _next_command(case: GroupCase) -> tuple[str, bool]:
-    """Return the next command for a group that no server can run, and whether it is only a hint.
+    """Return (suggested command, whether it is only a hint) for a group that no server can run.
 
-    If all present servers lack the data, the command is about the data.
+    If all available servers lack the mirrored data, the command addresses that problem.
     """
     snapshot = case.snapshot
     there = [s for s in snapshot.specs.servers_of(case.name) if availability(snapshot, s) is None]

@@ -1,11 +1,12 @@
-"""Live migration: a move during which the group's machines go on running.
+"""Handles live migration, which moves a group without stopping its virtual machines.
 
-The coordinator names the next server when it asks the owner to give the group up. The owner copies
-its machines there, and then gives its ownership away itself, in one write: a release and a grant
-would keep the machines paused for longer.
+The coordinator names the target server when it asks the owner to release the group. The owner
+migrates the machines, and then transfers the ownership itself in one write. A separate release and
+grant would keep the machines paused for longer.
 
-Invariants: only an owner that runs nothing of the group any more gives it away; memory is resumed
-only at the epoch of the record that says so, or it could be older than the disks.
+Invariants: the owner transfers the group only when it no longer runs any part of it. Migrated
+memory is resumed only at the epoch of that transfer, because later it could be older than the
+disks.
 """
 
 from dataclasses import replace
@@ -35,15 +36,16 @@ def target_of(snapshot: Snapshot, record: Ownership) -> str:
 
 
 def receives_at(snapshot: Snapshot, record: Ownership) -> int:
-    """Return the epoch at which this server will get the running group; 0 if it will not."""
+    """Return the epoch at which this server will receive the group by live migration, or 0."""
     coming = record.releasing and record.migrates_to == snapshot.me
     return record.epoch + 1 if coming else 0
 
 
 def resumes(snapshot: Snapshot, record: Ownership) -> bool:
-    """Return whether this server resumes the state that was migrated to it.
+    """Return whether this server should resume the virtual machines that were migrated to it.
 
-    Without the previous owner's handover, that state may be stale.
+    It does so only if the previous owner transferred the group. Otherwise the migrated state may be
+    stale.
     """
     return record.migrated and record.owner == snapshot.me
 

@@ -13,9 +13,10 @@ from reconciler.decide.servers.pause import is_spared, pause_of_group, still_unp
 
 
 def unless_paused(case: GroupCase, plan: GroupPlan) -> GroupPlan:
-    """Return the part of the plan that a pause allows.
+    """Return the group's plan without the actions that a pause (maintenance mode) forbids.
 
-    If there is no pause, the plan's write fails should one be stored first.
+    If the group is not paused, its ownership write is made conditional, so that it fails if a pause
+    begins first.
     """
     snapshot, write = case.snapshot, plan.ownership
     pause = pause_of_group(snapshot, case.name)
@@ -45,9 +46,10 @@ def unless_paused(case: GroupCase, plan: GroupPlan) -> GroupPlan:
 
 
 def _allowed(case: GroupCase, write: Write) -> Write | None:
-    """Return the write if a pause allows it: it starts and stops nothing, or the owner shuts down.
+    """Return the ownership write if it is allowed while the group is paused; otherwise None.
 
-    In a shutdown the group stops anyway, and should stop gracefully.
+    A write is allowed if it neither starts nor stops anything. It is also allowed if the owner is
+    shutting down, because the group stops anyway and should stop gracefully.
     """
     old, new = case.record, write.record
     if old is None or not isinstance(new, Ownership) or new.epoch != old.epoch:

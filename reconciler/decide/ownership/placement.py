@@ -1,11 +1,13 @@
-"""Ranks the servers on which a group may run, and gives the reason for each.
+"""Ranks the servers on which a group may run, and gives the reason for each rank.
 
-Hard rules first: listed in the group, in session, not suspected, not being fenced, with all data of
-its mirrored disks, not ruled out by a group that this one must be with or apart from, not shared
-against a required exclusion, and for `stable` no recent failure there. A running group does not go
-where it would lose an address. What is left is ordered by reachable addresses, readiness, healthy
-monitors, the old owner's server group, preferences between groups, exclusion,
-for `dynamic` fewest groups, the list.
+A server is eligible if the group lists it, it has a session, it is neither suspected nor being
+fenced, and it has all data of the group's mirrored disks. It must also satisfy the rules for
+colocation, anti-affinity and required exclusion. With the choice `stable`, the group must not have
+failed there recently. A running group does not move to a server where it would lose an address.
+
+Eligible servers are sorted by these criteria, in order: reachable addresses, readiness, healthy
+monitors, the previous owner's server group, preferences between groups, exclusion, the fewest
+groups (only for `dynamic`), and the position in the group's server list.
 """
 
 from collections import Counter
@@ -39,7 +41,7 @@ EXCLUSIVE = ("prefer", "require")
 
 
 class Owners:
-    """The owner of each group: as stored, then updated as a decision proceeds.
+    """Tracks the owner of each group during one decision, starting from the stored records.
 
     A group that is being released still counts for its owner. Nothing is computed until a group has
     to be placed.
@@ -70,7 +72,7 @@ class Owners:
             self.of[group] = owner
 
     def load_beside(self, group: str, server: str) -> int:
-        """Return how many other groups the server has."""
+        """Return how many groups other than `group` the server owns."""
         return self._load[server] - (self.of.get(group) == server)
 
     def exclusive_beside(self, group: str, server: str) -> Iterator[str]:
@@ -80,15 +82,17 @@ class Owners:
 
 @dataclass(frozen=True, slots=True)
 class Placing:
-    """The inputs for choosing a server, besides the servers themselves.
+    """The inputs for choosing a server for a group, apart from the state of the servers.
 
-    `planned` maps each group to its owner after this decision, and `places` says where groups that
-    this one cares for run; None means as stored. `leaving` is
-    the server that the group just gave up by itself. `previous` is the last owner; the rule across
-    server groups compares with it. An operator's request overrides failures and that rule.
-    `failover` lets `dynamic` balance. `spotless` rejects servers with a faulty monitor. `again`
-    means that the group has failed everywhere: failures then exclude no server, and the one with
-    the oldest failure comes first.
+    `planned` maps each group to its owner after this decision, and `places` gives the locations of
+    related groups. If either is None, the stored records are used. `leaving` is the server that has
+    just released the group on its own initiative. `previous` is the last owner, which the rule
+    about failover across server groups refers to. An operator's request overrides that rule and
+    past failures.
+
+    `failover` enables load balancing for the mode `dynamic`. `spotless` rejects servers with a
+    faulty monitor. `again` means that the group has failed on all servers. Failures then exclude no
+    server, and the server whose failure is oldest comes first.
     """
 
     planned: Owners | None = None
@@ -150,7 +154,10 @@ def _as_stored(snapshot: Snapshot) -> tuple[Owners, Places]:
 
 
 def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candidate, ...]:
-    """Return all listed servers, each with its reason: eligible ones first, by preference."""
+    """Return a `Candidate` for each of the group's servers, with the reason for its rank.
+
+    Eligible servers come first, in order of preference.
+    """
     listed = snapshot.specs.servers_of(group)
     choice = _Choice(snapshot, group, placing, listed)
     ranked = [choice.judge(place, server) for place, server in enumerate(listed)]
@@ -186,7 +193,7 @@ class _Choice:
         return home is not None and server_group_of(self._snapshot, self._spec, server) != home
 
     def _why_not(self, server: str) -> str | None:
-        """Return the first hard rule that excludes the server."""
+        """Explain which mandatory placement rule excludes the server; None if none does."""
         snapshot, group, placing, planned = (
             self._snapshot,
             self._group,
@@ -209,7 +216,10 @@ class _Choice:
         return obstacle
 
     def judge(self, place: int, server: str) -> tuple[tuple[float, ...], Candidate]:
-        """Return the sort key of the server at this list position, lowest first, and the reason."""
+        """Return the server's sort key (lower is better) and its `Candidate` with the reason.
+
+        `place` is the server's position in the group's server list.
+        """
         snapshot, group, placing, spec = self._snapshot, self._group, self._placing, self._spec
         obstacle, faulty, unready = self._why_not(server), self._sick.get(server), self._unready
         illness = illness_of(snapshot, server)
@@ -282,7 +292,7 @@ def _obstacle(
 
 
 def faulty_monitors(snapshot: Snapshot, group: str) -> dict[str, str]:
-    """Return a message for each server with a faulty monitor of this group or of the server."""
+    """Map each server on which a monitor of the group or of the server is faulty to a message."""
     targets = {f"group/{group}", "all-groups", "server"}
     targets |= {f"resource/{name}" for name in snapshot.specs.resources_of(group)}
     found: dict[str, str] = {}
@@ -310,9 +320,9 @@ def _exclusion(snapshot: Snapshot, group: str) -> str:
 
 
 def rivals(snapshot: Snapshot, group: str) -> tuple[str, ...]:
-    """Return the groups that must not share a server with this one.
+    """Return the groups that must not share a server with this group.
 
-    The grant is conditional on where they run.
+    The transaction that grants the group checks that they have not moved.
     """
     if _exclusion(snapshot, group) != "require":
         return ()
@@ -321,7 +331,10 @@ def rivals(snapshot: Snapshot, group: str) -> tuple[str, ...]:
 
 
 def choose(found: Sequence[Candidate], requested: str | None = None) -> Candidate | None:
-    """Return the first eligible candidate, or exactly the requested one if it is eligible."""
+    """Return the first eligible candidate, or None if there is none.
+
+    If `requested` names a server, only that server is considered.
+    """
     for candidate in found:
         if candidate.eligible and (requested is None or candidate.server == requested):
             return candidate

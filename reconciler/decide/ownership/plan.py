@@ -1,7 +1,8 @@
 """The coordinator's decision about who may run each group, made one group at a time.
 
-Invariant: an owned group gets a new owner only with a proof that its group allows; the proof, the
-target's session and the old record are compared in the transaction.
+Invariant: a group gets a new owner only after its old owner is proven stopped, by a kind of proof
+that the group accepts. The transaction checks that the proof, the new owner's session and the old
+ownership record are unchanged.
 """
 
 import math
@@ -69,7 +70,7 @@ COUNTDOWN_S = 10.0  # each new verdict is an event
 
 
 def plan_group(case: GroupCase) -> GroupPlan:
-    """Choose the rule for the group's situation. No other function branches over all situations."""
+    """Return the plan for one group, by applying the rule that fits its situation."""
     record = case.record
     if case.operation is not None and case.operation.kind is OperationKind.STOP:
         return _stop(case)
@@ -160,10 +161,10 @@ def _ask_release(
 def _hand_over(
     case: GroupCase, record: Ownership, cause: Cause, *, must: bool = False
 ) -> GroupPlan:
-    """Ask the owner to release the group for another server.
+    """Return a plan that asks the owner to release the group, so that it can move.
 
-    The group keeps running while it waits for other groups. With `must` it leaves even if it cannot
-    start elsewhere at once.
+    If the group must first wait for other groups, it keeps running meanwhile. With `must`, it is
+    released even if it cannot start on another server right away.
     """
     snapshot, since = case.snapshot, case.waits_since_wall
     if case.operation is not None and case.operation.preempt:
@@ -185,7 +186,7 @@ def _hand_over(
 
 
 def _owned(case: GroupCase, record: Ownership) -> GroupPlan:
-    """Decide about a group whose owner is not proven stopped, by the state of that owner."""
+    """Return the plan for a group whose owner may still be running it."""
     owner = record.owner or ""
     operation = case.operation
     moving = operation is not None and operation.kind is OperationKind.MOVE
@@ -226,10 +227,10 @@ def _owned(case: GroupCase, record: Ownership) -> GroupPlan:
 
 
 def _without_proof(case: GroupCase, record: Ownership) -> GroupPlan | None:
-    """Fail over a group that needs no proof once its owner is silent and has not answered.
+    """Fail over a group that requires no fencing, once its owner is silent and does not answer.
 
-    If an accepted proof is about to arrive, wait for it. A stall then causes a failover, but no
-    power-off.
+    If a proof that the owner has stopped is expected shortly, the failover waits for it. An owner
+    that has only stalled loses the group, but is not powered off.
     """
     snapshot, owner, proofs = case.snapshot, record.owner or "", case.spec.proofs
     server = snapshot.specs.servers.get(owner)
@@ -262,10 +263,10 @@ def _stuck(case: GroupCase, record: Ownership) -> Verdict | None:
 
 
 def _without_the_store(case: GroupCase, record: Ownership) -> Verdict:
-    """Report an owner that is alive but has no session.
+    """Return the verdict for a group whose owner sends heartbeats but has no store session.
 
-    If it never reported the group as started, it may have lost the store first: then nobody runs
-    the group, and only a fence can prove that.
+    If the owner never reported the group as started, it may have lost the store before starting it.
+    The group then runs nowhere, but only a fence can prove that.
     """
     status = case.snapshot.group_status.get((record.owner or "", case.name))
     text = f"{record.owner} sends heartbeats but has no session in the store"
@@ -305,7 +306,10 @@ def _leave(case: GroupCase, record: Ownership) -> GroupPlan:
 
 
 def _leaves_first(case: GroupCase, owner: str) -> str | None:
-    """Return the leader of this group if it still runs, but is going to leave its server."""
+    """Return the group that this group follows by colocation, if that is about to leave `owner`.
+
+    Otherwise return None.
+    """
     leader, places = case.snapshot.specs.relations.leader.get(case.name, ""), case.places
     if places is None:
         return None
@@ -324,7 +328,10 @@ def _taken_by_rivals(case: GroupCase) -> set[str | None]:
 
 
 def _awaited_by(case: GroupCase, owner: str) -> str | None:
-    """Return this group's leader if that leaves their server and this group stops meanwhile."""
+    """Return the group that this group follows by colocation, if this group must stop first.
+
+    That happens when both leave `owner` and `stopAfter` orders them. Otherwise return None.
+    """
     if case.places and departures.stops_early(case.snapshot, case.name, owner, case.places):
         return case.snapshot.specs.relations.leader[case.name]
     return None
@@ -352,10 +359,11 @@ def _to_its_group(case: GroupCase, record: Ownership) -> GroupPlan | None:
 
 
 def _may_run_all(case: GroupCase, record: Ownership) -> str | None:
-    """Return a newly joined server that may be able to run all of a partly running group.
+    """Return a newly joined server that might run all resources of a partly running group.
 
-    It must have joined after every other server failed to start the whole group. Without a failure
-    under the current specs only something new may be missing, and nothing is moved.
+    The server must have joined after all other servers failed to start the whole group. Return None
+    if there is no such server. Also return None if the group has not failed under its current
+    specs, because then only a newly added resource can be missing.
     """
     if not case.failures:
         return None
@@ -373,9 +381,10 @@ def _may_run_all(case: GroupCase, record: Ownership) -> str | None:
 
 
 def _leads_home(case: GroupCase, owner: str, server: str) -> bool:
-    """Return whether a move goes to the preferred server, or back into its server group.
+    """Return whether moving from `owner` to `server` is a failback.
 
-    A move from one spare to another would be a needless outage.
+    A failback goes to the preferred server, or back into that server's server group. A move between
+    two standby servers would only cause a needless outage.
     """
     first = case.snapshot.specs.servers_of(case.name)[0]
     home, here, there = (
@@ -385,10 +394,10 @@ def _leads_home(case: GroupCase, owner: str, server: str) -> bool:
 
 
 def _is_updating(snapshot: Snapshot) -> bool:
-    """Return whether an update is open.
+    """Return whether a rolling update is in progress or halted.
 
-    A failback would then take a group to an updated server without the update's checks, or back to
-    one where it has just failed them.
+    Failback is suspended meanwhile. It could move a group to an updated server without the update's
+    checks, or to a server where the group has just failed them.
     """
     stored = snapshot.procedures.get(CLUSTER)
     return (

@@ -1,6 +1,6 @@
 """Predicts which groups will come to this server next, so that it can prepare them.
 
-A prediction grants nothing and activates nothing. A wrong one costs a few milliseconds.
+A prediction neither assigns nor starts a group. A wrong prediction costs only a few milliseconds.
 """
 
 from reconciler.decide.memo import memoized
@@ -10,7 +10,10 @@ from reconciler.decide.servers.membership import named_in_slot, owned_by
 from reconciler.decide.snapshot import Snapshot, Stored
 
 MAX_CANDIDATES = 600
-"""Limits the work of one prediction. Groups are granted in name order, so later ones can wait."""
+"""The maximum number of candidates that one prediction evaluates.
+
+Groups are granted in name order, so groups with later names can be prepared later.
+"""
 
 
 def groups_to_prepare(snapshot: Snapshot) -> dict[str, str]:
@@ -39,7 +42,7 @@ def groups_to_prepare(snapshot: Snapshot) -> dict[str, str]:
 
 @memoized
 def open_moves(snapshot: Snapshot) -> dict[str, Stored[Operation]]:
-    """Return the oldest open move of each group."""
+    """Map each group to its oldest pending or running move operation."""
     return {
         stored.record.target.removeprefix("group/"): stored
         for _, stored in sorted(snapshot.operations.items(), reverse=True)
@@ -49,7 +52,7 @@ def open_moves(snapshot: Snapshot) -> dict[str, Stored[Operation]]:
 
 @memoized
 def given_up(snapshot: Snapshot) -> set[str]:
-    """Return the groups that their owners are asked to release, or have released."""
+    """Return the groups that have been released, or whose owner was asked to release them."""
     return {group for group in snapshot.ownerships if is_given_up(snapshot, group)}
 
 

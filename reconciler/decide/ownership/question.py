@@ -2,8 +2,9 @@
 
 The answers are the ordinary operations: `start` means yes, `stop` means no.
 
-Invariant: the question comes after the proof, and never replaces it. It is asked once per epoch.
-Its time is stored in the ownership record, so that the next coordinator keeps the deadline.
+Invariant: the operator is asked only after the old owner is proven stopped, and an answer never
+replaces that proof. The question is asked once per epoch. Its time is stored in the ownership
+record, so that the next coordinator keeps the deadline.
 """
 
 from reconciler.decide.actions import Reason
@@ -15,7 +16,10 @@ from reconciler.decide.wall_time import clock_time, is_recent
 def ask(
     case: GroupCase, record: Ownership, cause: Cause, target: str, found: tuple[Candidate, ...]
 ) -> GroupPlan | None:
-    """Ask whether the group may fail over to `target`; return None once the deadline has passed."""
+    """Return a plan that asks an operator whether the group may fail over to `target`.
+
+    Return None once the time for an answer has run out.
+    """
     snapshot, failover = case.snapshot, case.spec.failover
     asked_wall = record.asked_wall or snapshot.wall
     if not is_recent(asked_wall, failover.ask_for, snapshot.wall):

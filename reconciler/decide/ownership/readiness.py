@@ -1,7 +1,7 @@
 """Tells which servers are missing a prerequisite of a group.
 
-They report it themselves (`ServerReadiness`). It changes the order of the candidates, and never
-excludes one: a report may be wrong, and a failed start harms less than none.
+Each server reports this itself (`ServerReadiness`). A missing prerequisite lowers a server's rank,
+but never excludes it: the report may be wrong, and a failed start is better than no attempt.
 """
 
 from reconciler.decide.records.readiness import Lack, LackCode
@@ -10,7 +10,7 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def lacking(snapshot: Snapshot, group: str) -> dict[str, Lack]:
-    """Map each listed server that is missing a prerequisite to the first one.
+    """Map each of the group's servers that lacks a prerequisite to its first missing one.
 
     A server that has not reported in its current boot counts as ready.
     """

@@ -1,7 +1,7 @@
 """Applies the colocation (`with`) and anti-affinity (`apart`) rules between groups.
 
-These rules affect placement only, never a proof or a permit. A running group is stopped for one
-only if a suitable server can take it.
+These rules affect only placement, never the safety checks. A running group is stopped to satisfy a
+rule only if a suitable server can take it.
 """
 
 from collections.abc import Iterable, Sequence
@@ -50,8 +50,9 @@ def places_of(snapshot: Snapshot) -> Places:
 def planning_order(snapshot: Snapshot, groups: Iterable[str]) -> list[str]:
     """Return the groups in the order in which they are placed.
 
-    Leaders come before their followers, groups with an owner before the others, those that name no
-    other group before those that do, and then by name.
+    A group comes before the groups that follow it by colocation. Next, groups with an owner come
+    before groups without one. Next, groups without placement relations of their own come first.
+    Remaining ties are sorted by name.
     """
     relations, names = snapshot.specs.relations, sorted(groups)
     if relations.is_empty:
@@ -67,7 +68,7 @@ def planning_order(snapshot: Snapshot, groups: Iterable[str]) -> list[str]:
 
 
 def ruled_out(snapshot: Snapshot, group: str, server: str, places: Places) -> str | None:
-    """Explain which other group keeps this one off the server; None if none does."""
+    """Explain which other group prevents placing `group` on the server; None if none does."""
     relations = snapshot.specs.relations
     leader = relations.leader.get(group)
     there = places.on.get(leader) if leader else None
@@ -84,9 +85,9 @@ def ruled_out(snapshot: Snapshot, group: str, server: str, places: Places) -> st
 def left_behind(
     snapshot: Snapshot, group: str, server: str, places: Places, among: Sequence[str] = ()
 ) -> str | None:
-    """Explain which colocated group could not follow this one to the server.
+    """Explain which colocated group could not move to the server with `group`; None if all can.
 
-    `among` limits the followers that count.
+    If `among` is given, only those colocated groups are checked.
     """
     relations = snapshot.specs.relations
     for other in among or relations.followers.get(group, ()):
@@ -114,7 +115,11 @@ def incompatible(snapshot: Snapshot, group: str) -> list[str]:
 
 
 def drawbacks(snapshot: Snapshot, group: str, server: str, places: Places) -> tuple[str, ...]:
-    """Return the soft objections to this server: blocked followers and unmet preferences."""
+    """Return messages about the disadvantages of placing the group on the server.
+
+    They name colocated groups that could not follow, and placement preferences that would not be
+    met. They do not exclude the server.
+    """
     relations = snapshot.specs.relations
     near = relations.near.get(group, ())
     if group not in places.on:  # its followers would have to move; a running group ignores that
@@ -134,10 +139,10 @@ def drawbacks(snapshot: Snapshot, group: str, server: str, places: Places) -> tu
 
 
 def misplaced_beside(snapshot: Snapshot, group: str, places: Places) -> str | None:
-    """Explain why a running group violates a placement relation; None if it does not.
+    """Explain how a running group violates colocation or anti-affinity; None if it does not.
 
-    A follower moves only once its leader is online elsewhere, so that a failed move of the leader
-    does not disturb it.
+    A colocated group counts as misplaced only once the group that it follows is online elsewhere. A
+    failed move of that group therefore does not interrupt it.
     """
     relations, owner = snapshot.specs.relations, places.on.get(group)
     if owner is None:
@@ -153,7 +158,10 @@ def misplaced_beside(snapshot: Snapshot, group: str, places: Places) -> str | No
 
 
 def online_on(snapshot: Snapshot, group: str) -> str | None:
-    """Return the server that reports the group as online; None if none does, or it is in doubt."""
+    """Return the server on which the group is reported online.
+
+    Return None if there is no such server, or if that server's state is uncertain.
+    """
     stored = snapshot.ownerships.get(group)
     owner = stored.record.owner if stored else None
     if stored is None or owner is None or proof_of_stop(snapshot, stored.record) is not None:
@@ -165,7 +173,7 @@ def online_on(snapshot: Snapshot, group: str) -> str | None:
 
 
 def _is_wanted(snapshot: Snapshot, group: str) -> bool:
-    """Return whether the group runs, or will run without an operator."""
+    """Return whether the group is running, or will start without an operator's action."""
     stored = snapshot.ownerships.get(group)
     if stored is None:
         return snapshot.specs.groups[group].spec.startup == "auto"

@@ -23,7 +23,10 @@ STEADY_S = 60.0
 
 HOUR_S = 3600.0
 FATAL_STARTS_FOR_BACKOFF = 2
-"""The number of servers lost during starts before backoff applies. One may be a coincidence."""
+"""The backoff applies once this many servers were lost while starting the group.
+
+A single loss may be a coincidence.
+"""
 
 LOSSES_FOR_WARNING = 3
 
@@ -51,7 +54,11 @@ def recent_failures(
 
 
 def failed_too_often(failures: Sequence[Failure], spec: FailoverSpec, wall: float) -> bool:
-    """Return whether `maxFailures` is reached. Lost servers count only as `fatal_starts`."""
+    """Return whether the group has reached its `maxFailures` limit.
+
+    The loss of a server counts only if several servers were lost while starting the group; see
+    `fatal_starts`.
+    """
     recent = [f for f in failures if is_recent(f.at_wall, spec.window, wall)]
     own = recent_failures(recent, spec.window, wall)
     return len(own) + fatal_starts(recent) >= spec.max_failures
@@ -69,18 +76,21 @@ def fatal_starts(failures: Sequence[Failure]) -> int:
 
 
 def repeated_losses(failures: Sequence[Failure], wall: float) -> int:
-    """Return the number of recently lost owners if it deserves a warning now, otherwise 0."""
+    """Return how many of the group's owners were lost in the last hour, for a warning.
+
+    Return 0 if there were too few losses, or if the last loss is not recent.
+    """
     lost = [f.at_wall for f in failures if f.kind is FailureKind.LOST]
     count = sum(is_recent(at, HOUR_S, wall) for at in lost)
     return count if count >= LOSSES_FOR_WARNING and is_recent(lost[-1], STEADY_S, wall) else 0
 
 
 def next_try(failures: Sequence[Failure], wall: float) -> float:
-    """Return the wall-clock time of the next retry, from the failures since the last good run.
+    """Return the wall-clock time of the group's next retry.
 
-    The backoff grows when a scheduled retry has failed, not with each server that the group fails
-    on at once: otherwise a short outage would last longer in a larger cluster. Lost servers are
-    counted separately, because a server loss says nothing about the earlier failures.
+    The backoff depends on the failures since the last successful run. It grows once per failed
+    retry, and not once per server on which that retry fails. Otherwise a short outage would last
+    longer in a larger cluster. Lost servers are counted separately from the group's own failures.
     """
     last = min(failures[-1].at_wall, wall) if failures else float("-inf")
     if failures and failures[-1].kind is FailureKind.LOST:
@@ -107,8 +117,8 @@ def next_try(failures: Sequence[Failure], wall: float) -> float:
 def resets_in_an_hour(snapshot: Snapshot, group: str, epoch: int) -> int:
     """Count the server resets in the last hour that were caused by the group failing to stop.
 
-    Coordinators of older releases do not record resets; their verdicts show them, until the specs
-    change.
+    Older coordinators do not record resets. Those resets are taken from the group's verdict, which
+    keeps them until the specs change.
     """
     verdict, owned = snapshot.verdicts.get(group), snapshot.ownerships.get(group)
     known = verdict.record.failures if verdict else ()

@@ -1,6 +1,7 @@
 """Makes a group wait for other groups before it starts or stops, each with a timeout.
 
-Invariant: a wait reports when it began and what happens next. No permit depends on one.
+Invariant: every wait reports when it began and what happens after its timeout. No safety check
+depends on a wait.
 """
 
 from collections.abc import Collection, Iterable
@@ -64,7 +65,10 @@ def wait_to_start(
 
 
 def started_without(snapshot: Snapshot, group: str) -> str:
-    """Name the groups that should be online before this one starts and are not; "" if all are."""
+    """Return the groups in the `after` list of `group` that are not online, comma-separated.
+
+    Return "" if all of them are online.
+    """
     return ", ".join(entry.group for entry in _missing(snapshot, group))
 
 
@@ -83,14 +87,21 @@ def wait_to_stop(snapshot: Snapshot, group: str, since_wall: float) -> Wait | No
 def wait_to_restart(
     snapshot: Snapshot, entries: Iterable[AfterSpec], since_wall: float
 ) -> Wait | None:
-    """Return a running group's wait for the groups that it needs to restart on another server."""
+    """Return the wait of a running group that cannot move until its dependencies are online.
+
+    `entries` are the `after` dependencies that it needs in order to start on another server. Return
+    None if it need not wait.
+    """
     return _wait(snapshot, entries, since_wall, _START)
 
 
 def wait_to_leave(
     snapshot: Snapshot, entries: Iterable[StopAfterSpec], since_wall: float
 ) -> Wait | None:
-    """Return the wait of a running group for those that leave its server before it."""
+    """Return the wait of a running group for the groups that must leave its server first.
+
+    Return None if it need not wait.
+    """
     return _wait(snapshot, entries, since_wall, _LEAVE)
 
 
@@ -110,7 +121,10 @@ def _wait(
     since_wall: float,
     words: _Wording,
 ) -> Wait | None:
-    """Return the wait for these groups, except those whose timeout lets the group proceed."""
+    """Return a `Wait` for the groups in `entries`; None if there is nothing to wait for.
+
+    An entry is left out if its timeout has expired and allows the waiting group to proceed.
+    """
     found = []
     for entry in entries:
         end, goes_on = since_wall + entry.timeout, entry.then in ("start", "stop")

@@ -14,9 +14,10 @@ from reconciler.decide.snapshot import Snapshot, resource_digest
 
 
 def withheld_for(snapshot: Snapshot, record: Ownership, owner: str) -> tuple[Withheld, ...]:
-    """Return the resources that this owner must not start, as they may be active elsewhere.
+    """Return the resources that `owner` must not start, because they may be active elsewhere.
 
-    That follows from the last release and the boots of the other servers.
+    They are derived from the group's last release, and from whether the other servers have rebooted
+    since.
     """
     found = {each.resource: each for each in record.withheld}
     release = snapshot.releases.get(record.group)
@@ -35,13 +36,16 @@ def withheld_for(snapshot: Snapshot, record: Ownership, owner: str) -> tuple[Wit
 
 
 def stopped_with(record: Ownership, withheld: tuple[Withheld, ...]) -> tuple[str, ...]:
-    """Return `stopped_resources` with these resources withheld instead of those in the record."""
+    """Return the record's `stopped_resources`, with its withheld resources replaced.
+
+    The result has the resources that an operator stopped, plus those in `withheld`.
+    """
     by_people = set(record.stopped_resources) - {each.resource for each in record.withheld}
     return tuple(sorted(by_people | {each.resource for each in withheld}))
 
 
 def why_withheld(record: Ownership) -> tuple[str, ...]:
-    """Return one message for each withheld resource."""
+    """Return a message for each resource that must not start because it may be active elsewhere."""
     return tuple(
         f"{each.resource} waits: it may be partly started on {each.server}, which cannot stop it; "
         f"correct its spec or restart {each.server}"

@@ -14,10 +14,10 @@ class _Part(BaseModel):
 
 
 class AgentParameter(_Part):
-    """One parameter.
+    """One parameter of a resource agent or fence agent.
 
-    `kind` is the word of the metadata, such as "string", "integer" or "boolean"; `choices` are the
-    values of a "select". `default` is None if the metadata name none.
+    `kind` is its type in the agent's metadata, such as "string", "integer" or "boolean". `choices`
+    are the allowed values of a "select". `default` is None if the metadata gives no default.
     """
 
     name: str
@@ -35,7 +35,8 @@ class AgentParameter(_Part):
 class AgentAction(_Part):
     """One action of an agent, with its recommended timeout and interval (0 if none is given).
 
-    Only `monitor` has different depths. `automatic` is for fence agents.
+    Only the `monitor` action can occur with several values of `depth`. `automatic` applies only to
+    fence agents.
     """
 
     name: str
@@ -63,16 +64,16 @@ class AgentMetadata(_Part):
         return next(found, None)
 
     def without_texts(self) -> "AgentMetadata":
-        """Return what the checks need: everything but the long descriptions."""
+        """Return a copy without the long descriptions, which validation does not need."""
         parameters = tuple(each.model_copy(update={"text": ""}) for each in self.parameters)
         return self.model_copy(update={"text": "", "parameters": parameters})
 
 
 class Attributes(Record):
-    """run/attributes/<place>: what resource agents remember of a server, or of the cluster.
+    """The attributes that resource agents have set for a server or for the cluster.
 
-    `kept` attributes outlive the boot of the server, `passing` ones only count for `boot_id`. No
-    decision depends on them.
+    The record is stored at run/attributes/<place>. `kept` attributes survive a reboot. `passing`
+    attributes are valid only during the boot `boot_id`. No cluster decision depends on them.
     """
 
     boot_id: str = ""
@@ -81,9 +82,10 @@ class Attributes(Record):
 
 
 class AgentAnswer(Record):
-    """status/<server>/agents/<inquiry>: the metadata that an `Inquiry` asked for.
+    """A server's reply to an `Inquiry` for the metadata of resource agents.
 
-    `missing` says why this server cannot tell those of an agent: usually it is not installed.
+    It is stored at status/<server>/agents/<inquiry>. `missing` explains for each agent why its
+    metadata is unavailable; usually the agent is not installed.
     """
 
     agents: dict[str, AgentMetadata] = Field(default_factory=dict)

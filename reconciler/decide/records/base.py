@@ -6,9 +6,9 @@ from pydantic import BaseModel, ConfigDict, Field
 
 SCHEMA = 1
 OLDEST_SCHEMA = max(1, SCHEMA - 1)
-"""Agents can also read this schema.
+"""The oldest record schema that this agent can read.
 
-They write none newer than the oldest agent in session can read.
+Agents never write a schema that the oldest running agent cannot read.
 """
 
 

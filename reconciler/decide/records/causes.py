@@ -1,9 +1,9 @@
 """Defines the cause codes that rules compare instead of human-readable text.
 
-Rules compare codes only, so messages may be reworded. The first agents stored no codes, and
-compared the prefixes of a few texts. Those prefixes are defined only here: records without a code
-are interpreted by them, and records with one still begin with them, so that agents of the first
-release can read them during a rolling upgrade.
+Messages may therefore be reworded. Agents of the first release stored no codes, and compared the
+prefixes of a few texts instead. Those prefixes are defined only here. They are used to interpret
+records that have no code. New texts still begin with them, so that old agents understand new
+records during a rolling upgrade.
 """
 
 from collections.abc import Callable, Mapping
@@ -17,7 +17,7 @@ from reconciler.decide.records.base import Record
 
 
 class CauseCode(StrEnum):
-    """Why a group got, left or lost its owner, where a rule depends on it."""
+    """A code for why a group's owner changed. Only causes that rules depend on have a code."""
 
     OTHER = "other"
     FAILED = "failed"
@@ -70,11 +70,11 @@ class Cause:
         return self.text.removeprefix(_FIRST_TEXTS.get(self.code, ""))
 
     def or_else(self, text: str) -> "Cause":
-        """Return this cause, or one with `text` if it is empty."""
+        """Return this cause if it has a text; otherwise return a new cause with `text`."""
         return self if self.text else Cause(text)
 
     def fields(self) -> dict[str, Any]:
-        """Return the fields of a `CausedRecord` that hold it."""
+        """Return this cause as the fields `cause` and `cause_code` of a `CausedRecord`."""
         return {"cause": self.text, "cause_code": self.code}
 
 
@@ -104,7 +104,7 @@ class CausedRecord(Record):
 
 
 class RequestedRecord(Record):
-    """A record that somebody or something asked for. `who` is for people."""
+    """The base of records that name their requester. `who` is for display only."""
 
     who: str = ""
     requester: Requester = Field(default=Requester.PERSON)
@@ -126,13 +126,19 @@ def name_of(requester: Requester, detail: str) -> str:
 
 
 def is_drained(reasons: Any) -> bool:
-    """Return whether a verdict without codes says that its group stays on a drained server."""
+    """Return whether a verdict's `reasons` say that the group stays on a drained server.
+
+    This interprets verdicts from older coordinators, which stored only text.
+    """
     first = _FIRST_TEXTS[CauseCode.DRAINED]
     return any(str(reason).startswith(first) for reason in reasons or ())
 
 
 def is_hint(command: Any) -> bool:
-    """Return whether the command of a verdict without codes only shows or hastens something."""
+    """Return whether a suggested command is optional: it only shows or speeds up something.
+
+    This interprets verdicts from older coordinators, which stored only text.
+    """
     return str(command or "").startswith(_FIRST_HINTS)
 
 

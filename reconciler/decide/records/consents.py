@@ -1,15 +1,17 @@
-"""Records which format consents were used. Each consent allows one `mkfs`, once."""
+"""Records which of an operator's consents to format a disk were used; each allows one `mkfs`."""
 
 from reconciler.decide.records import Record
 
 
 class FormatConsents(Record):
-    """run/consents/<resource>: the format consents used so far, the last by `server` at `epoch`.
+    """The consents to format a resource's disk that have been used (run/consents/<resource>).
 
-    If there are none, the disk was new when `server` first had it. A consent that stays in the
-    specs must not format a second disk: a blank disk in place of the first is usually a mistake.
-    `disk` is the shared disk that they were last used for, so that they stay used when the resource
-    is renamed.
+    `server` used the last consent, at `epoch`. If no consent is listed, the disk was new when
+    `server` first used it.
+
+    A consent that remains in the specs must not format a second disk, because a blank disk in place
+    of the first is usually a mistake. `disk` identifies the shared disk that was last formatted, so
+    that the consents still count as used after the resource is renamed.
     """
 
     resource: str

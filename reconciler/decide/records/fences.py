@@ -22,16 +22,18 @@ class FenceReason(StrEnum):
 
 
 class FenceIntent(Record):
-    """run/fence-slot: the one fence in progress.
+    """The fence that is in progress (run/fence-slot). Only one fence runs at a time.
 
-    `covers` are the victim's boot ids that a confirmed power-off ends. Only the named incarnation
-    of the executor may act on the intent, because a restarted agent does not know when it was
-    stored. Everybody counts `valid_for_s` on its own monotonic clock, from seeing the intent; the
-    executor counts from `counts_from`, which it read on its own clock before it wrote or claimed
-    the intent (None: not claimed yet).
+    `covers` lists the victim's boot ids that a confirmed power-off proves ended. Only the named
+    incarnation of the executor may act on the intent, because a restarted agent does not know when
+    the intent was stored. `executor_boot` is the boot in which that incarnation runs.
 
-    `executor_boot` is the boot in which that incarnation runs. `ends_with_session` means that it
-    sends nothing once its session is gone. `reason` is a `FenceReason`, or that of a newer agent.
+    The intent is valid for `valid_for_s` seconds. Other servers count that time on their monotonic
+    clocks from when they first see the intent. The executor counts from `counts_from`, which it
+    read from its own clock before it wrote or claimed the intent (None: not claimed yet).
+
+    `ends_with_session` means that the executor sends no command after losing its session. `reason`
+    is a `FenceReason`, or an unknown value from a newer agent.
     """
 
     victim: str
@@ -60,10 +62,10 @@ class FenceOutcome(StrEnum):
 
 
 class FenceRecord(Record):
-    """run/fences/<server>: the last result.
+    """The result of the last attempt to fence a server (run/fences/<server>).
 
-    If confirmed, it is a proof for the boots it `covers` only. `earlier` are boots that earlier
-    fences proved off: a later failure takes no proof away.
+    A successful fence proves only that the boots in `covers` have ended. `earlier` lists the boots
+    that earlier fences proved ended, so that a later failed attempt does not remove those proofs.
     """
 
     server: str
@@ -82,11 +84,11 @@ class FenceRecord(Record):
 
     @property
     def proves_off(self) -> bool:
-        """Return whether the last attempt succeeded. For a certain boot, ask `proof_for`."""
+        """Whether the last fence attempt succeeded. Use `proof_for` to check a specific boot."""
         return self.outcome in (FenceOutcome.CONFIRMED_OFF, FenceOutcome.CONFIRMED_BY_PERSON)
 
     def proof_for(self, boot_id: str) -> FenceOutcome | None:
-        """Return what proves that this boot has ended; None if nothing does."""
+        """Return the fence outcome that proves that this boot has ended; None without a proof."""
         if self.proves_off and boot_id in self.covers:
             return self.outcome
         return self.earlier.get(boot_id)
@@ -95,10 +97,10 @@ class FenceRecord(Record):
 class KnownDevice(BaseModel):
     """What was learned about a fence device while its machine was running.
 
-    Without `guid` it must not be used. `outlets` is what its settings switch (`FenceType.outlets`).
-    `drilled` means that its GUID is not the machine's, but it power-cycled the server in a drill.
-    `read_off` means that it reported *off* while the machine ran, so it is not trusted.
-    `belongs_to` is the server whose GUID it reported instead.
+    A device without a `guid` must not be used. `outlets` identifies what the device switches
+    (`FenceType.outlets`). `drilled` means that its GUID differs from the machine's, but it
+    power-cycled the server in a fence drill. `read_off` means that it reported *off* while the
+    machine ran, so it is not trusted. `belongs_to` names another server whose GUID it reported.
     """
 
     model_config = ConfigDict(frozen=True, extra="ignore")
@@ -137,7 +139,7 @@ class Identity(Record):
 
 
 class DrillStep(StrEnum):
-    """How far a drill has come, or where it ended."""
+    """The step that a fence drill is at, or at which it ended."""
 
     OFF = "switching off"
     ON = "switching on"
@@ -145,11 +147,12 @@ class DrillStep(StrEnum):
 
 
 class Drill(Record):
-    """run/drills/<server>: the last fence drill, which powers a drained server off and on.
+    """The last fence drill of a server (run/drills/<server>).
 
-    `boot_id` was running when the drill began, and must end. `passed` is None while the drill is
-    running; `detail` tells what failed, or how it went. Of the fence that worked it keeps the
-    `level`, the `guid` that the device reported, and the machine (`uuid`) that went off with it.
+    A drill powers a drained server off and on. `boot_id` is the boot that ran when the drill began;
+    the drill must end that boot. `passed` is None while the drill is running. `detail` describes
+    the result. `level`, `guid` and `uuid` describe the successful fence: its level, the GUID that
+    the device reported, and the machine that was powered off.
     """
 
     server: str

@@ -35,9 +35,10 @@ class Candidate(Record):
 
 
 class Withheld(Record):
-    """A resource that may be partly active on `server` in that boot, so no other may start it.
+    """A resource that may be partly active on `server`, so no other server may start it.
 
-    `spec` is the digest of the spec for which that holds.
+    This applies only during the recorded boot of that server, and only while the resource's spec
+    has the digest `spec`.
     """
 
     resource: str
@@ -47,23 +48,25 @@ class Withheld(Record):
 
 
 class Ownership(CausedRecord):
-    """run/groups/<group>: the only place that says who may run a group, and at which epoch.
+    """Says which server may run a group, and at which epoch (run/groups/<group>).
 
-    `owner` is None if nobody may. `boot_id` and `incarnation` are the owner's session at the time
-    of the grant. `releasing` asks the owner to stop and release the group (a move or a stop). An
-    epoch is never used twice. `candidates` and `decided_by` tell how the owner was chosen.
-    `dead_man_s` and `watchdog_s` are the owner's deadlines that the proof `expired` may count on;
-    with zeros it never applies. `follows` is the group with a hybrid disk that this one was derived
-    from (`mirrors.hybrid`).
+    No other record gives that right. `owner` is None if no server may run the group. `boot_id` and
+    `incarnation` are the owner's session at the time of the grant. `releasing` asks the owner to
+    stop and release the group (a move or a stop). An epoch is never used twice. `candidates` and
+    `decided_by` tell how the owner was chosen. `dead_man_s` and `watchdog_s` are the owner's
+    deadlines that the proof `expired` relies on; if they are zero, that proof never applies.
+    `follows` is the group with a hybrid disk that this one was derived from (`mirrors.hybrid`).
 
     `migrates_to` names the next server while the group is releasing, if it can go there without
-    being stopped. `migrated` means that it came that way: the owner resumes what was copied to it.
+    being stopped. `migrated` means that the group arrived by live migration: the owner resumes what
+    was copied to it.
 
     `proven` maps each resource that has come up once to the digest of its spec then; None means
     that an older coordinator granted the group, so nothing is known. `partial` means that every
     server failed to start the whole group, so the owner runs what it can. `resets` are wall-clock
-    times within the last hour at which the group cost a server because it could not be stopped.
-    `asked_wall` is when an operator was asked whether the group may fail over (0: not asked).
+    times within the last hour at which the group caused a server reset because it could not be
+    stopped. `asked_wall` is when an operator was asked whether the group may fail over (0: not
+    asked).
     """
 
     group: str
@@ -94,11 +97,12 @@ class Ownership(CausedRecord):
 
 
 class Release(CausedRecord):
-    """run/releases/<group>: the owner gave up this epoch for good, and runs nothing of the group.
+    """Confirms that the owner has stopped a group completely (run/releases/<group>).
 
-    `spec` is the digest of the specs with which it failed. `left` are resources that never ran and
-    cannot be stopped, so they may be partly active there. `everywhere` means that it would fail in
-    the same way on every server.
+    The owner never runs the group at this epoch again. If the group failed, `spec` is the digest of
+    the specs that it failed with, and `everywhere` means that it would fail in the same way on
+    every server. `left` lists resources that never ran and cannot be stopped, so they may be partly
+    active on the owner.
     """
 
     group: str
@@ -111,16 +115,18 @@ class Release(CausedRecord):
 
 
 class MirrorRecord(Record):
-    """run/mirrors/<resource>: the servers that have all acknowledged data of a mirrored disk.
+    """Names the servers that have all acknowledged writes of a mirrored disk.
 
-    It also names that data's generation. No other server may become primary.
+    The record is stored at run/mirrors/<resource>, and includes the generation of the data. No
+    other server may become primary.
 
-    The group's owner writes it, conditional on its ownership. The coordinator writes it when an
-    operator discards the data of the servers in `given_up`, which stay in the record until both
-    sides are current.
+    The group's owner writes the record, on condition that it still owns the group. The coordinator
+    writes it when an operator discards the data of some servers. Those servers stay in `given_up`
+    until both sides are in sync.
 
-    `disks` (the path by side), `engine` and `volumes` (name and size) say what the record is about.
-    `async_group` is the group of an asynchronous mirror. Versions up to 0.2.0 do not write them.
+    `disks` (the path on each side), `engine` and `volumes` (name and size) identify the mirror.
+    `async_group` is the group of an asynchronous mirror. Versions up to 0.2.0 do not write these
+    fields.
     """
 
     resource: str
@@ -187,10 +193,10 @@ class Verdict(Record):
 
 
 class FailureKind(StrEnum):
-    """How an epoch ended.
+    """The kind of failure that ended a group's run on a server.
 
-    FAILED: its owner gave it up. STUCK: its owner could not stop it. LOST: its owner was fenced or
-    restarted soon after it got the group.
+    FAILED: the group failed, and its owner released it. STUCK: the owner could not stop the group.
+    LOST: the owner was fenced or rebooted soon after it got the group.
     """
 
     FAILED = "failed"

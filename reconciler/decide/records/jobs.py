@@ -18,10 +18,10 @@ class RunOutcome(StrEnum):
 
 
 class JobRun(Record):
-    """One run, for the tick at `tick_wall`.
+    """One run of a job, scheduled for the time `tick_wall`.
 
-    `pid` is set once the program was executed, and `log_from` is where its output begins in the log
-    of the resource.
+    `pid` is set once the program has started. `log_from` is the position in the resource's log at
+    which the run's output begins.
     """
 
     tick_wall: float
@@ -38,10 +38,11 @@ class JobRun(Record):
 
 
 class JobRecord(Record):
-    """run/jobs/<resource>: no tick up to `through_wall` is ever started again.
+    """The scheduling state of a job (run/jobs/<resource>).
 
-    `next_wall` is the next tick (0: the schedule has none). `missed` counts the ticks that were
-    skipped since the last run began, up to a limit. `revision` is that of the writer's specs.
+    No run that was scheduled at or before `through_wall` is ever started again. `next_wall` is the
+    next scheduled time, or 0 if there is none. `missed` counts the runs that were skipped since the
+    last run began, up to a limit. `revision` is the revision of the specs that the writer used.
     """
 
     resource: str

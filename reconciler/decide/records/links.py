@@ -18,10 +18,11 @@ class Contact(StrEnum):
 
 
 class LinkReport(Record):
-    """status/<server>/links: `links` is by `Attachment.link`, `peers` by network and peer.
+    """A server's report on its network links and its peers (status/<server>/links).
 
-    What the server cannot judge is left out. The report counts only during the session
-    `incarnation`. It influences placement, and never proves that anything has stopped.
+    `links` is keyed by `Attachment.link`, and `peers` by network and peer. Unknown states are
+    omitted. The report is valid only during the session `incarnation`. It influences placement, but
+    never proves that anything has stopped.
     """
 
     server: str

@@ -12,12 +12,16 @@ _FileName = Annotated[str, Field(pattern=r"^[a-zA-Z0-9][a-zA-Z0-9.-]*$")]
 
 
 class LogQuery(BaseModel, frozen=True, defer_build=True):
-    """Part of an `Inquiry`. `topic` is "logs", "usage", "events", "decisions" or "choices".
+    """The part of an `Inquiry` that asks a server for logs or other local information.
 
-    Logs are those of `resources` (monitors too), and with `agent` those of the cluster's own
-    programs: the last `lines` of them. With `follow`, batches come until the inquiry ends.
-    `decision` asks for one decision with its inputs, instead of the list. With the topic
-    "neighbours" a server tells which of the `addresses` another machine answers for.
+    `topic` is "logs", "usage", "events", "decisions", "choices" or "neighbours".
+
+    For logs, the server returns the last `lines` lines of the `resources`, which may include
+    monitors. `agent` adds the logs of the cluster's own programs. With `follow`, the server sends
+    new lines until the inquiry ends.
+
+    `decision` selects one decision with its inputs, instead of the list of decisions. For
+    "neighbours", the server reports which of the `addresses` are in use by another machine.
     """
 
     topic: str = "logs"
@@ -33,7 +37,10 @@ class LogQuery(BaseModel, frozen=True, defer_build=True):
 
 
 class ResourceUsage(BaseModel, frozen=True, defer_build=True):
-    """`cpu` is in percent of one core, `memory` the sum of the resident bytes."""
+    """The CPU and memory usage of a resource.
+
+    `cpu` is in percent of one core. `memory` is the total resident memory in bytes.
+    """
 
     cpu: float
     memory: int
@@ -41,7 +48,7 @@ class ResourceUsage(BaseModel, frozen=True, defer_build=True):
 
 
 class ServerUsage(BaseModel, frozen=True, defer_build=True):
-    """`cpu` is in percent of all cores."""
+    """The usage of a whole server. `cpu` is in percent of all cores."""
 
     cpu: float
     load: float
@@ -52,9 +59,10 @@ class ServerUsage(BaseModel, frozen=True, defer_build=True):
 
 
 class LogBatch(Record, defer_build=True):
-    """status/<server>/logs/<inquiry>: the newest answer, which ends with the inquiry.
+    """A server's latest batch of log lines for an inquiry (status/<server>/logs/<inquiry>).
 
-    `number` counts from 0. `lines` are (time, source, text), and `note` says what is missing.
+    The record is deleted when the inquiry ends. `number` counts the batches from 0. Each of the
+    `lines` is (time, source, text). `note` explains what is missing from the batch.
     """
 
     number: int = 0

@@ -12,19 +12,21 @@ from reconciler.decide.records.servers import Cordon
 from reconciler.decide.wall_time import date_and_time
 
 FEATURE = "maintenance"
-"""Listed in the session of an agent that obeys these records."""
+"""The feature name that an agent lists in its session if it supports maintenance records."""
 
 CLUSTER = "cluster"
-"""The target of a pause of everything, and the name under which the procedure is stored."""
+"""The target name for pausing the whole cluster; also the key name of the `Procedure`."""
 
 
 class Pause(Record):
-    """run/pauses/<name>: the cluster takes no action of its own on `target`.
+    """Puts `target` into maintenance mode, which suspends automatic actions on it.
 
-    `target` is "cluster", "group/web" or "monitor/http". The pause is in force for as long as the
-    record exists. The coordinator sets `until_wall` by its own clock, and deletes the record then,
-    or once `resumed_by` is set. `confirmed` are the servers that have finished what they had begun.
-    `revision` is that of the specs when it began: later changes wait for its end.
+    The record is stored at run/pauses/<name>, and the pause lasts as long as it exists. `target`
+    is, for example, "cluster", "group/web" or "monitor/http". The coordinator sets `until_wall` by
+    its own clock. It deletes the record at that time, or once `resumed_by` is set.
+
+    `confirmed` lists the servers that have finished their actions in progress. `revision` is the
+    revision of the specs when the pause began; later changes take effect after the pause.
     """
 
     target: str
@@ -62,11 +64,11 @@ def drain_end_words(cordon: Cordon) -> str:
 
 
 class WayBack(Record):
-    """run/returns/<group>: the group moves back to `server` as soon as that can run it.
+    """Schedules a group to move back to `server` as soon as that server can run it.
 
-    The record is void once the group has another epoch than `epoch`. `stopped_by` is the operation
-    that stopped the group for a cluster shutdown; the group is then started, if necessary on
-    another server.
+    The record is stored at run/returns/<group>. It becomes invalid when the group's epoch differs
+    from `epoch`. `stopped_by` is the operation that stopped the group for a cluster shutdown. In
+    that case the group is started again, on another server if necessary.
     """
 
     group: str
@@ -118,18 +120,19 @@ class CommandResult(Record):
 
 
 class Procedure(Record):
-    """run/procedures/cluster: an update, a reboot or a shutdown. There is one at a time.
+    """The one update, reboot or shutdown that is in progress (run/procedures/cluster).
 
-    `server` is the one of `servers` whose turn it is. `boots` names the boot of each server that is
-    worked on: no other boot runs the command or ends itself. A server adds itself to `begun` before
-    it takes a step, so that it takes none twice. `attempt` counts the runs of the command.
+    `servers` lists the servers to process, and `server` is the current one. `boots` maps each
+    server that is being processed to its boot id; only that boot may run the command, reboot or
+    power off. A server adds itself to `begun` before it takes a step, so that it takes no step
+    twice. `attempt` counts the runs of the command.
 
-    `homes` maps each group to the server that ran it at the beginning. `reason` tells what the
-    step waits for, or why the procedure has halted or failed. `generation` is that of the store: a
-    procedure out of a backup does not go on by itself.
+    `homes` maps each group to the server that ran it at the beginning. `reason` tells what the step
+    waits for, or why the procedure has halted or failed. `generation` is the store's generation,
+    which keeps a procedure restored from a backup from continuing automatically.
 
-    `passed_wall` is since when the moved groups have passed their monitors. `retreat` maps the
-    groups that a halted update still takes back to the last good server.
+    `passed_wall` is the time since which the moved groups have passed their monitors. `retreat`
+    maps each group that a halted update must still move back to its last working server.
     """
 
     id: str
@@ -177,9 +180,9 @@ class Procedure(Record):
 
 
 class UpdateCommand(Record):
-    """spec/update: what servers run as root for the update with this id.
+    """The command that servers run as root during the update with this id (spec/update).
 
-    It lies outside of run/, because every agent may write there.
+    It is not stored under run/, because every agent may write to that prefix.
     """
 
     id: str

@@ -4,11 +4,12 @@ from pydantic import BaseModel, ConfigDict
 
 
 class MemberFacts(BaseModel):
-    """What the member runs with.
+    """The settings with which a server's etcd member runs.
 
-    It serves clients on `addresses` and other members on `peer_addresses`. `members_only`: the
-    peer port refuses client certificates. `restart_due`: its files are newer than its process.
-    `ignores_members_only`: a handshake has shown that it accepts them anyway; None if unknown.
+    The member serves clients on `addresses`, and other members on `peer_addresses`. `members_only`
+    means that its peer port is configured to refuse client certificates. `ignores_members_only`
+    means that a test handshake with a client certificate succeeded anyway; it is None if unknown.
+    `restart_due` means that the member's files changed after its process started.
     """
 
     model_config = ConfigDict(frozen=True, extra="ignore", defer_build=True)

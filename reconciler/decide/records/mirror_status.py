@@ -1,6 +1,6 @@
 """Records what servers report about their side of a mirrored disk.
 
-This is status, which proves nothing.
+These reports never prove that a side has the current data.
 
 Written by `loops.mirror_reporter`; read by the coordinator, `clusterctl mirror` and monitors. Sizes
 are in bytes, rates in bytes a second, and `*_wall` is in wall-clock seconds.
@@ -11,10 +11,11 @@ from specs.scalars import format_size
 
 
 class MirrorCheck(Record):
-    """A comparison of both sides: how far it has come, and how many parts of `part` bytes differ.
+    """The progress and result of comparing the two sides of a mirror.
 
-    `ended` tells why it ended, "done" if it compared everything. With `repair` the differences are
-    copied afterwards. `rate` and `seconds_left` are known while it is running.
+    Differences are counted in blocks of `part` bytes. `ended` tells why the comparison ended; it is
+    "done" if everything was compared. With `repair` the differing blocks are copied afterwards.
+    `rate` and `seconds_left` are set while the comparison is running.
     """
 
     done: int = 0
@@ -28,7 +29,7 @@ class MirrorCheck(Record):
 
     @property
     def differs(self) -> bool:
-        """Return whether it found differences that were not repaired."""
+        """Whether the comparison found differences that were not repaired."""
         return self.ended == "done" and self.different > 0 and not self.repair
 
     def __str__(self) -> str:
@@ -45,9 +46,9 @@ class MirrorCheck(Record):
 
 
 class MirrorResult(Record):
-    """The result of an operator's request on this side.
+    """The result of an operator's request, as carried out on one side of a mirror.
 
-    `generation` is that of the data here, for a promotion.
+    For a promotion, `generation` is the generation of the data on that side.
     """
 
     operation: str
@@ -57,19 +58,20 @@ class MirrorResult(Record):
 
 
 class MirrorStatus(Record):
-    """status/<server>/mirrors/<resource>: one side, as its engine reports it.
+    """The state of one side of a mirror (status/<server>/mirrors/<resource>).
 
     `serving` is True on the primary, at `epoch`; `stage` (alone, joining, both) and `verdict` (the
-    outcome of the last meeting) belong to that side. `consistent` is False on the unfinished target
-    of a copy. `unfit` tells why this side could not serve, although the cluster's record may name
-    it; "" if nothing here speaks against it. `to_copy` is what the other side lacks, or what has
-    yet to arrive here; `rate` and `seconds_left` are known while copying. `as_of_wall` is the time
-    up to which this side has all data; None means now. `engine` is False while none is running.
+    outcome of the last handshake between the sides) are reported by the primary. `consistent` is
+    False on the unfinished target of a copy. `unfit` tells why this side could not become primary,
+    even if the cluster's record names it; "" if there is no such reason. `to_copy` is what the
+    other side lacks, or what has yet to arrive here; `rate` and `seconds_left` are known while
+    copying. `as_of_wall` is the time up to which this side has all data; None means now. `engine`
+    is False while no mirror engine is running.
 
-    `generation` is that of the data here, and `ancestors` are the older ones that it came from.
-    `served` means that this side served last, and is not known to have stopped in order.
-    `store_generation` is that of the store when this was written. `size` is that of the mirror on
-    this side, `room` that of its device (0: a file).
+    `generation` identifies the data on this side, and `ancestors` are the generations that it
+    descends from. `served` means that this side was the last primary, and is not known to have
+    stopped cleanly. `store_generation` is the store's generation when this was written. `size` is
+    the mirror's size on this side, and `room` is the size of its device (0: a file).
 
     `roles` is reported for a hybrid disk whose record is from before a restore: the epochs of both
     its groups at the time of this report. `at_rest` means that no server uses the disk of this
@@ -78,7 +80,8 @@ class MirrorStatus(Record):
     `disk` is the path that this report is about: "" until it has been inspected, None from older
     agents and for hybrid disks. `content` describes existing data on a `fresh` side. `pending` are
     further generations that this side may serve, and `floor` is the highest epoch that it has seen.
-    `lacks_generation` is that of a record which names this side although its disk has other data.
+    `lacks_generation` is the generation of a record which names this side although its disk has
+    other data.
     """
 
     resource: str
@@ -130,9 +133,9 @@ class MirrorStatus(Record):
 
 
 class MirrorCheckpoints(Record):
-    """status/<server>/checkpoints: the highest counter that each mirror's metadata has reached.
+    """The highest metadata counter of each mirror on a server (status/<server>/checkpoints).
 
-    A server whose own counter is lower was reset to a snapshot.
+    If the counter on the server's disk is lower, the server was reverted to a snapshot.
     """
 
     counts: dict[str, int]

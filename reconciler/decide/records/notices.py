@@ -17,14 +17,16 @@ class DeferredMail(BaseModel, frozen=True, defer_build=True):
 
 
 class Delivery(Record):
-    """run/notices/<notifier>: all that another server needs to continue sending.
+    """The progress of a Notifier, stored so that another server can continue sending.
 
-    Events up to the store's revision `through` are dealt with. `sender` sends the next
-    notification, at the earliest `pause_s` after this record was written. `busy_wall` runs ahead of
-    the clock by one `groupInterval` for each recent notification. `told` maps the fingerprint of
-    each event that was sent to its time. `failures` counts the failed tries in a row, and `waiting`
-    the events behind them. `deferred` are mails that reached only some of their recipients, oldest
-    first.
+    The record is stored at run/notices/<notifier>. All events up to the store revision `through`
+    have been processed. The server `sender` sends the next notification, no sooner than `pause_s`
+    after this record was written. `busy_wall` limits the rate: each recent notification puts it one
+    `groupInterval` further ahead of the clock.
+
+    `told` maps the fingerprint of each sent event to its time. `failures` counts consecutive failed
+    attempts, and `waiting` counts the events that they delay. `deferred` lists mails that reached
+    only some of their recipients, oldest first.
     """
 
     through: int = 0
@@ -41,10 +43,11 @@ class Delivery(Record):
 
 
 class PostedFailure(Record):
-    """run/posts/<monitor>.<server>: an outside monitor says that something fails on this server.
+    """A failure that an external monitor reported for a server.
 
-    It ends with its lease. `epochs` are those of the groups that it is about: a later run of a
-    group is not meant.
+    The record is stored at run/posts/<monitor>.<server>, and is deleted when its lease expires.
+    `epochs` holds the epochs of the affected groups, so that the report does not apply to a later
+    run of a group.
     """
 
     message: str

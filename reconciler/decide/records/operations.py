@@ -36,16 +36,16 @@ class OperationPhase(StrEnum):
 
 
 class Operation(RequestedRecord):
-    """run/operations/<ulid>: an operator's request. Its phase belongs to the coordinator.
+    """An operator's request (run/operations/<ulid>). Only the coordinator changes its phase.
 
     `target` is "group/web", "resource/web-ip", "server/n1" or "cluster". `to` is the destination of
     a move or start, and the server that carries out a request about a mirror. `for_s` is the length
-    of a hold or an isolation in seconds, `how` the way of a resync, `limit` a rate in bytes a
-    second. With `preempt` the operation waits neither for a monitor's recovery of the group nor
+    of a hold or an isolation in seconds, `how` is the resync method, and `limit` is a rate in bytes
+    a second. With `preempt` the operation waits neither for a monitor's recovery of the group nor
     for other groups. `begun` means that the operation has started, so no guard refused it.
     `waits_since_wall` is when the coordinator made it wait for other groups. `next_command` is the
     command at the end of `result`, "" if there is none, or None if an agent of the first release
-    wrote the result. With `even_unready` a group also moves to a server that lacks something.
+    wrote the result. With `even_unready` a group also moves to a server that lacks a prerequisite.
     """
 
     id: str

@@ -7,7 +7,7 @@ from pydantic import BaseModel, Field
 from reconciler.decide.records.base import Record
 
 FEATURE = "port-tests"
-"""Listed in the session of an agent that supports port tests."""
+"""The feature name that an agent lists in its session if it supports port tests."""
 
 
 class PortState(StrEnum):
@@ -36,6 +36,10 @@ class PortTest(BaseModel, frozen=True, defer_build=True):
 
 
 class PortAnswer(Record):
-    """status/<server>/agents/<inquiry>: a `PortState` by the position of each test made."""
+    """A server's results of port tests (status/<server>/agents/<inquiry>).
+
+    It maps the position of each test in the inquiry to its `PortState`. Tests that were not made
+    are omitted.
+    """
 
     states: dict[int, str] = Field(default_factory=dict)

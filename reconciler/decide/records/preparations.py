@@ -3,13 +3,14 @@
 from reconciler.decide.records.base import Record
 
 FEATURE = "preparations"
-"""Listed in the session of an agent that writes this record."""
+"""The feature name that an agent lists in its session if it writes `Prepared` records."""
 
 
 class Prepared(Record):
-    """run/preparations/<server>: the ids of the moves that this server last prepared for.
+    """The ids of the moves for which a server has prepared (run/preparations/<server>).
 
-    The record only ends the wait of these moves. It is neither a proof nor a permit.
+    The record only lets these moves proceed without further waiting. It gives no right to run a
+    group.
     """
 
     server: str

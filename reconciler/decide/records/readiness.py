@@ -1,7 +1,6 @@
 """Defines the records of prerequisites that a server is missing for the resources it may run.
 
-A missing prerequisite makes placement prefer another server. It is no proof, and excludes no
-server.
+A missing prerequisite makes placement prefer another server. It never excludes a server.
 """
 
 from collections.abc import Iterator
@@ -18,9 +17,10 @@ from reconciler.decide.records.port_tests import PortTest
 class LackCode(StrEnum):
     """The kinds of missing prerequisites. `clusterctl.views.readiness` has the messages.
 
-    INTERPRETER runs a script. FILE_SYSTEM is a kind that the kernel does not have. SUBNET is an
-    address whose network the server is not in. PORT is one that another program uses. REFUSED is a
-    resource agent that does not accept its parameters. OTHER is explained by the lack's `detail`.
+    INTERPRETER: a script's interpreter is missing. FILE_SYSTEM: the kernel does not support the
+    file system type. SUBNET: the server is not in the network of an address. PORT: another program
+    uses the port. REFUSED: a resource agent rejects its parameters. OTHER: `Lack.detail` has the
+    explanation.
     """
 
     PROGRAM = "program"
@@ -43,7 +43,7 @@ class LackCode(StrEnum):
 
 
 class Lack(BaseModel):
-    """One missing prerequisite. `code` is a `LackCode`, or one of a newer version."""
+    """One missing prerequisite. `code` is a `LackCode`, or an unknown code from a newer agent."""
 
     model_config = ConfigDict(frozen=True, extra="ignore")
 
@@ -69,11 +69,11 @@ class ReadinessWarning(BaseModel):
 
 
 class ExistingData(BaseModel):
-    """The data that a resource would meet on one server.
+    """The data that already exists on one server where a resource would store its own.
 
-    `hidden` has some entries of each mount point that is not empty. The rest is about a mirror's
-    disk: `content` describes its data ("" if blank, None if unknown), `mirror` is the name under
-    which it was last mirrored, and `refusal` says why it cannot be mirrored.
+    `hidden` lists some entries of each mount point that is not empty. The other fields describe a
+    mirror's disk. `content` describes its data ("" if blank, None if unknown). `mirror` is the name
+    under which it was last mirrored. `refusal` says why it cannot be mirrored.
     """
 
     model_config = ConfigDict(frozen=True, extra="ignore")
@@ -124,11 +124,11 @@ class ServerReadiness(Record):
 
 
 class Inquiry(Record):
-    """run/inquiries/<id>: asks every server to check resources that are not applied yet.
+    """Asks every server to check resources that are not applied yet (run/inquiries/<id>).
 
-    `resources` are by name, as JSON. The key ends with the lease of the command that asks. `agents`
-    are resource agents whose metadata it wants to know, with all descriptions if `texts` is set;
-    these answers end with the lease, too.
+    `resources` maps each name to its spec as JSON. `agents` lists the resource agents whose
+    metadata is requested; with `texts`, the metadata includes all descriptions. The inquiry and the
+    metadata replies are deleted when the lease of the requesting command expires.
     """
 
     resources: dict[str, dict[str, Any]] = Field(default_factory=dict)

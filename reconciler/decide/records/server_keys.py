@@ -4,11 +4,12 @@ from reconciler.decide.records.base import Record
 
 
 class ServerKeys(Record):
-    """status/<server>/keys, written by its enrolment service. CAs are named by fingerprint.
+    """The certificate authorities (CAs) that a server uses (status/<server>/keys).
 
-    `trusts` lists the CAs of its ca.crt, the signing one first. `holds` lists those whose private
-    key it has, and `signed_by` those that issued its own certificates. `rotating`: a rotation
-    has not reached its last stage.
+    The server's enrolment service writes the record. CAs are identified by fingerprint. `trusts`
+    lists the CAs in the server's ca.crt, with the signing CA first. `holds` lists the CAs whose
+    private key the server has. `signed_by` lists the CAs that issued the server's own certificates.
+    `rotating` means that a key rotation has not reached its last stage.
     """
 
     server: str

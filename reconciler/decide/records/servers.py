@@ -5,14 +5,15 @@ from reconciler.decide.records.causes import RequestedRecord
 
 
 class Session(Record):
-    """run/sessions/<server>: proves that this agent is alive. It expires with the agent's lease.
+    """Shows that a server's agent is alive (run/sessions/<server>).
 
-    `incarnation` changes with every session, `boot_id` with every power-on. `watchdog_s` is the
-    timeout W of the hardware watchdog, which stays armed until the end of this boot (0: none).
-    `dead_man_s` is the longest deadline D that the heartbeat daemon enforces or is about to enforce
-    (0: an agent that does not report it). The record is written again, with the same incarnation,
-    before either becomes longer. `reads_schema` is the newest schema of records that this agent can
-    read; this record itself always has the oldest one.
+    The record expires with the agent's lease. `incarnation` changes with every session, `boot_id`
+    with every power-on. `watchdog_s` is the timeout of the hardware watchdog, which stays armed
+    until the end of this boot (0: none). `dead_man_s` is the longest dead-man timeout that the
+    heartbeat daemon enforces or is about to enforce (0: an agent that does not report it). The
+    record is written again, with the same incarnation, before either timeout is increased.
+    `reads_schema` is the newest schema of records that this agent can read. The session record
+    itself is always written in the oldest supported schema.
     """
 
     server: str
@@ -30,11 +31,11 @@ class Session(Record):
 
 
 class StoreLife(Record):
-    """run/store: which etcd cluster these records belong to, and how often it was restored.
+    """Identifies the etcd cluster that holds the records, and counts its restores (run/store).
 
-    A `store_id` that differs from the current one means that a backup was restored and nobody has
-    run `store restored` yet. The first 16 bits of every epoch are the `generation`. `doubted` are
-    servers that may still run something from before.
+    If `store_id` differs from the id of the running etcd cluster, a backup was restored and nobody
+    has run `store restored` yet. `generation` counts the restores, and forms the first 16 bits of
+    every epoch. `doubted` lists the servers that may still run groups from before the restore.
     """
 
     store_id: str
@@ -45,21 +46,25 @@ class StoreLife(Record):
 
 
 class Coordinator(Record):
-    """run/coordinator: which server decides for the cluster. Bound to that server's lease."""
+    """Names the server that makes the decisions for the cluster (run/coordinator).
+
+    The record expires with that server's lease.
+    """
 
     server: str
     incarnation: str
 
 
 class Cordon(RequestedRecord):
-    """run/cordons/<server>: the server accepts no groups, and evacuates those that it has.
+    """Marks a server as drained: its groups move away, and it accepts no new ones.
 
-    With a `boot_id` this is only for that boot, which is being shut down; otherwise it lasts until
-    `undrain`. `last_boot` means that an operator drained the server, and this boot of it is being
-    shut down meanwhile.
+    The record is stored at run/cordons/<server>. If `boot_id` is set, the server is shutting down
+    and the record applies only to that boot. Otherwise it applies until `undrain`. `last_boot` is
+    set if a server that an operator drained is also shutting down.
 
-    `groups` ran there when the drain began. The drain ends by itself at `until_wall` (0: never),
-    and with `move_back` they return then. `procedure` is the update or reboot that made it.
+    `groups` lists the groups that ran on the server when the drain began. The drain ends
+    automatically at `until_wall` (0: never). With `move_back`, the groups then return. `procedure`
+    identifies the update or reboot that requested the drain.
     """
 
     server: str
@@ -79,11 +84,11 @@ class Cordon(RequestedRecord):
 
 
 class Hold(Record):
-    """run/holds/<server>: lets this boot's agent be down for a time; see `servers.agent_hold`.
+    """Allows a server's agent to be down for a limited time (run/holds/<server>).
 
-    `id` is the operation that asked for it, `for_s` how long it may last in total. `in_force` means
-    that the server's heartbeat daemon has extended its deadline, `released` that somebody ended the
-    hold early.
+    It applies to one boot; see `servers.agent_hold`. `id` is the operation that requested the hold,
+    and `for_s` is its maximum length. `in_force` means that the server's heartbeat daemon has
+    extended the dead-man deadline. `released` means that the hold was ended early.
     """
 
     server: str
@@ -98,10 +103,11 @@ class Hold(Record):
 
 
 class Promise(Record):
-    """run/promises/<server>: this boot fences itself when it is cut off; see `servers.promises`.
+    """A server's promise to fence itself if it becomes isolated (run/promises/<server>).
 
-    `dead_man_s` and `watchdog_s` are its longest D and W. `servers` is a digest of the servers
-    among which it counts a majority. `hardware` means that its watchdog runs on while it is
+    It applies to one boot; see `servers.promises`. `dead_man_s` and `watchdog_s` are the server's
+    longest dead-man and watchdog timeouts. `servers` is a digest of the list of servers that it
+    uses to count a majority. `hardware` means that its watchdog keeps running while the server is
     stalled.
     """
 
@@ -114,10 +120,10 @@ class Promise(Record):
 
 
 class Challenge(Record):
-    """run/challenges/<server>: asks the server to prove that it is alive by storing the nonce.
+    """Asks a server to prove that it is alive (run/challenges/<server>).
 
-    `deaf` means that its heartbeats arrive, and it is asked because it reported that it hears no
-    majority.
+    The server answers by writing the nonce back to the store. `deaf` means that the server still
+    sends heartbeats, but has reported that it receives none from a majority.
     """
 
     server: str
@@ -126,7 +132,7 @@ class Challenge(Record):
 
 
 class Answer(Record):
-    """run/answers/<server>: repeats the nonce of the challenge."""
+    """A server's reply to a liveness `Challenge`, with the same nonce (run/answers/<server>)."""
 
     server: str
     boot_id: str

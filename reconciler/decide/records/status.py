@@ -33,10 +33,10 @@ class Retry(Record):
 
 
 class FailoverReport(Record):
-    """How a group came to its owner after a fault.
+    """Describes the failover that moved a group to its current owner.
 
-    `seconds` counts from the last heartbeat of a previous owner that was lost until the group was
-    online.
+    If the previous owner was lost, `seconds` is the time from its last heartbeat until the group
+    was online again.
     """
 
     previous_owner: str
@@ -48,11 +48,12 @@ class FailoverReport(Record):
 
 
 class GroupStatus(Record):
-    """status/<server>/groups/<group>: what the owner observes. Status is never a proof.
+    """The state of a group as its owner observes it (status/<server>/groups/<group>).
 
-    `proven` maps each resource that came up at this epoch to the digest of its spec. `stuck` tells
-    why a resource cannot be stopped; "" if none is stuck. `stray_hold` tells why a start waits
-    for an operator to rule out a stray instance.
+    It is never used as proof that the group has stopped. `proven` maps each resource that came up
+    at this epoch to the digest of its spec. `stuck` tells why a resource cannot be stopped; "" if
+    none is stuck. `stray_hold` tells why a start waits for an operator to rule out a stray
+    instance.
     """
 
     group: str
@@ -73,7 +74,7 @@ class GroupStatus(Record):
 
 
 class FencingTest(Record):
-    """The result of testing a server's fence device, from the server that reports it."""
+    """The result of a test of a server's fence device, made by the reporting server."""
 
     server: str
     level: int
@@ -162,12 +163,12 @@ class MonitorStatus(Record):
     """status/<server>/monitors/<monitor>: a monitor's state and recovery counters on one server.
 
     `failures` and `healthy` count probes in a row. `spec` is a digest of the monitor's spec: the
-    counters belong to it, and start from zero with another one. `waiting` tells why the next step
-    of the recovery is not taken now. `final_wall` is when the final action was last taken. `output`
-    is the end of the last probe's output. `recovering` is the step in progress, and
-    `recovering_groups` are the groups that it affects: requests of operators for them wait
-    meanwhile. `warning` means that the last probe was healthy, but somebody should look. `result`
-    is the code of what it found, for the types that have codes.
+    counters are reset when the spec changes. `waiting` tells why the next step of the recovery is
+    not taken now. `final_wall` is when the final action was last taken. `output` is the end of the
+    last probe's output. `recovering` is the step in progress, and `recovering_groups` are the
+    groups that it affects: operations on these groups wait until the step has finished. `warning`
+    means that the last probe passed with a warning. `result` is the probe's result code, for
+    monitor types that have such codes.
     """
 
     monitor: str
@@ -199,7 +200,7 @@ class MonitorStatus(Record):
 
 
 class EventRecord(Record):
-    """events/<ulid>, and a line of the local file."""
+    """One event, as stored at events/<ulid> and as a line in the server's local event file."""
 
     id: str
     name: str

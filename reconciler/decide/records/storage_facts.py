@@ -13,10 +13,10 @@ class _Fact(BaseModel):
 
 
 class Device(_Fact):
-    """One block device with all its names, the kernel's first.
+    """One block device with all its names; the kernel's name comes first.
 
-    `use` tells what uses it besides the cluster, `holds` what is on it, such as "ext4"; "" if
-    nothing is known.
+    `use` tells what uses the device outside the cluster. `holds` describes its content, such as
+    "ext4". Each is "" if nothing is known.
     """
 
     names: tuple[str, ...]
@@ -47,7 +47,10 @@ class StorageFacts(_Fact):
         return next((each for each in self.devices if name in each.names), None)
 
     def free_at(self, path: str) -> int | None:
-        """Return the free bytes where this file is or would be; None if that is not known."""
+        """Return the free bytes of the file system that contains `path`; None if unknown.
+
+        The path need not exist yet.
+        """
         inside = [f for f in self.free if path.startswith(f.directory.rstrip("/") + "/")]
         found = max(inside, key=lambda f: len(f.directory), default=None)
         return found.free if found is not None else None

@@ -6,11 +6,11 @@ from reconciler.decide.records.base import Record
 
 
 class FoundStray(Record):
-    """One stray instance of a resource.
+    """An instance of a resource that runs on a server although the cluster did not start it.
 
-    It is stopped only if it is `certain`, but one that is `likely` blocks a start. One that is
-    `named` surely runs on that server, as a unit, container, domain or DRBD device of the resource.
-    `error` tells why it could not be stopped.
+    The cluster stops it only if the finding is `certain`. A `likely` finding only blocks the start
+    of the resource. `named` means that the resource's own unit, container, domain or DRBD device is
+    running on that server. `error` tells why the instance could not be stopped.
     """
 
     group: str
@@ -22,13 +22,17 @@ class FoundStray(Record):
 
 
 class StrayReport(Record):
-    """status/<server>/strays: what this boot of the server has `found`, by resource.
+    """Lists the resources that run on a server although the cluster did not start them.
 
-    `pending` are groups that it has not checked since its agent started or since they were paused.
-    All paused groups were checked after `pause_revision` of the store. `local_checks` identifies
-    the status scripts that are known to describe only the server on which they run. `failed` has
-    the error of each resource whose last check gave no answer. `unverified` are the pending groups
-    that somebody may have started here in a pause. `revoked_checks` are no longer trusted here.
+    The record is stored at status/<server>/strays, and applies to one boot. `found` has the
+    instances by resource. `failed` has the error of each resource whose last check gave no answer.
+
+    `pending` lists the groups that were not checked since the agent started or since they were
+    paused. `unverified` lists the pending groups that somebody may have started here during a
+    pause. All paused groups were checked after the store revision `pause_revision`.
+
+    `local_checks` identifies the status scripts that are known to report only on the server that
+    runs them. `revoked_checks` identifies scripts for which this is no longer assumed.
     """
 
     server: str

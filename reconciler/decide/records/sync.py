@@ -1,4 +1,7 @@
-"""Records how the cluster follows a folder or a branch. Only `clusterctl` reads and writes them."""
+"""Defines the records of `clusterctl sync`, which applies specs from a folder or git branch.
+
+Only `clusterctl` reads and writes these records.
+"""
 
 from enum import StrEnum
 
@@ -48,7 +51,7 @@ class Baseline(BaseModel, frozen=True, defer_build=True):
 
 
 class Syncer(Record, defer_build=True):
-    """run/sync/syncers/<id>: one running `clusterctl sync`. It ends with its lease."""
+    """One running `clusterctl sync` process (run/sync/syncers/<id>); it expires with its lease."""
 
     host: str
     origin: str
@@ -59,10 +62,11 @@ class Syncer(Record, defer_build=True):
 
 
 class SyncStatus(Record, defer_build=True):
-    """run/sync/status: which syncer is elected, and what it found last.
+    """The elected `clusterctl sync` process and its latest result (run/sync/status).
 
-    `question` identifies the change that waits for a yes. `answered` is the last `request` of
-    `SyncControl` that was carried out. `once` means that the syncer was not meant to stay.
+    `question` identifies the change that is waiting for confirmation. `answered` is the last
+    `SyncControl.request` that was carried out. `once` means that the process was started for a
+    single run.
     """
 
     syncer: str
@@ -81,9 +85,10 @@ class SyncStatus(Record, defer_build=True):
 
 
 class Exemption(BaseModel, frozen=True, defer_build=True):
-    """A period in which the files are not applied, either to one object (an override) or at all.
+    """A period in which `clusterctl sync` does not apply the files, to one object or to all.
 
-    `inventoried` means that the object came from the files, so it goes if they no longer have it.
+    `inventoried` means that the object was created from the files, so it is deleted if it has been
+    removed from them.
     """
 
     who: str
@@ -96,10 +101,11 @@ class Exemption(BaseModel, frozen=True, defer_build=True):
 
 
 class SyncControl(Record, defer_build=True):
-    """run/sync/control: the operators' requests to the syncer.
+    """The operators' requests to `clusterctl sync` (run/sync/control).
 
-    `overrides` are keyed by "Kind/name". One that has ended stays until the files were applied
-    again. `confirmed` is the `question` to which `confirmed_by` said yes.
+    `overrides` is keyed by "Kind/name". An expired override stays listed until the files have been
+    applied again. `confirmed` identifies the pending change (`SyncStatus.question`) that
+    `confirmed_by` approved.
     """
 
     suspension: Exemption | None = None

@@ -59,14 +59,14 @@ RUN: Mapping[str, type[Record]] = {
     "inquiries": Inquiry,
     "attributes": Attributes,
 }
-"""run/<area>/<name>"""
+"""The record class of each area whose keys have the form run/<area>/<name>."""
 
 SINGLES: Mapping[str, type[Record]] = {
     "coordinator": Coordinator,
     "fence-slot": FenceIntent,
     "store": StoreLife,
 }
-"""run/<area>"""
+"""The record class of each area that has a single key, run/<area>."""
 
 OF_SERVERS: Mapping[str, type[Record]] = {
     "server": ServerStatus,
@@ -77,14 +77,14 @@ OF_SERVERS: Mapping[str, type[Record]] = {
     "strays": StrayReport,
     "vocabulary": PublishedVocabulary,
 }
-"""status/<server>/<area>"""
+"""The record class of each area that has one key per server, status/<server>/<area>."""
 
 ON_SERVERS: Mapping[str, type[Record]] = {
     "groups": GroupStatus,
     "monitors": MonitorStatus,
     "mirrors": MirrorStatus,
 }
-"""status/<server>/<area>/<name>"""
+"""The record class of each area whose keys have the form status/<server>/<area>/<name>."""
 
 
 def in_snapshot(area: str) -> str:

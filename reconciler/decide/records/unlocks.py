@@ -4,7 +4,10 @@ from reconciler.decide.records import Record
 
 
 class VolumeUnlock(Record):
-    """run/unlocks/<resource>: `who` has the disk open on `server`. The key ends with its lease."""
+    """Records that the operator `who` has unlocked a shared disk on `server`.
+
+    It is stored at run/unlocks/<resource>, and is deleted when its lease expires.
+    """
 
     resource: str
     server: str

@@ -1,6 +1,6 @@
 """Defines the record of the kinds, types and fields that an agent understands.
 
-Only the admission of new specs reads it.
+It is read only to check that all agents understand new specs before they are applied.
 """
 
 import base64
@@ -15,10 +15,11 @@ _MAX_BYTES = 8 << 20
 
 
 class PublishedVocabulary(Record):
-    """status/<server>/vocabulary: the terms of `specs.vocabulary`, as compressed JSON.
+    """The spec kinds, types and fields that an agent understands (status/<server>/vocabulary).
 
-    It describes only an agent whose session has the same `id`, so it does not outlive an upgrade or
-    a downgrade. It is compressed because every reader of the status receives it.
+    The record is valid only while the agent's session has the same `id`, so an upgrade or a
+    downgrade invalidates it. The terms of `specs.vocabulary` are stored as compressed JSON, because
+    every reader of the status receives them.
     """
 
     id: str

@@ -1,5 +1,5 @@
-"""Servers: which are present, which may be unreachable, and which are proven stopped.
+"""Determines which servers are present, which are suspected, and which are proven stopped.
 
-Everything else in `decide` rests on this folder; it imports plain data only (records, snapshot).
-Begin with `membership`, then `proofs`.
+All other parts of `decide` depend on this package. It imports only plain data (records and the
+snapshot). Start reading at `membership`, then `proofs`.
 """

@@ -1,11 +1,11 @@
 """`agent hold`: lets an agent be down for longer than the dead-man deadline, for maintenance.
 
-Order: the hold is recorded, then the server's own agent has its heartbeat daemon extend the
-deadline, then the record says so (`in_force`); only that ends the operation.
+First the hold is recorded. Then the server's agent tells its heartbeat daemon to extend the
+deadline. Finally the agent sets `in_force` in the record, which completes the operation.
 
 Invariants: a hold proves nothing and delays no fence. It extends the deadline only for groups under
-`onStoreLoss: keep`, which are never taken over on a timeout. A server with a group under `stop` is
-not held. A hold is bounded, and the heartbeat daemon ends it by its own clock.
+`onStoreLoss: keep`, which are never taken over on a timeout. A server with a group under `stop`
+cannot be put on hold. A hold is bounded, and the heartbeat daemon ends it by its own clock.
 """
 
 from reconciler.decide.actions import Advice, Effect, Reason, StretchDeadline, Write
@@ -37,7 +37,7 @@ def hold_of(snapshot: Snapshot, server: str) -> Hold | None:
 
 
 def _other_boot(snapshot: Snapshot, hold: Hold) -> bool:
-    """Return whether the boot that the hold was made for is over."""
+    """Return whether the server has rebooted or was fenced since its agent hold began."""
     session = session_of(snapshot, hold.server)
     newer = session is not None and session.record.boot_id != hold.boot_id
     return newer or proven_off(snapshot, hold.server, hold.boot_id)
@@ -49,7 +49,11 @@ def _other_boot(snapshot: Snapshot, hold: Hold) -> bool:
 def hold_step(
     snapshot: Snapshot, keys: Keys, operation: Operation
 ) -> tuple[tuple[bool, str | Advice] | None, Write | None]:
-    """Advance a hold. Return (ok, message) once it has ended, and the record to write."""
+    """Advance a request to put an agent on hold, or to release the hold.
+
+    Return (result, write). The result is (ok, message), or None while the request is still running.
+    The write changes the hold's record, and may be None.
+    """
     server = operation.target.removeprefix("server/")
     if server not in snapshot.specs.servers:
         return (False, f"there is no server {server}"), None
@@ -127,9 +131,10 @@ def _released(keys: Keys, server: str, stored: Stored[Hold]) -> Write:
 
 
 def end_of_holds(snapshot: Snapshot, keys: Keys) -> list[Write]:
-    """Delete the holds of ended boots and of removed servers.
+    """Return writes that delete the agent holds of rebooted, fenced or removed servers.
 
-    A server deletes its own hold once its heartbeat daemon has the normal deadline again.
+    In other cases a server deletes its own hold, once its heartbeat daemon uses the normal deadline
+    again.
     """
     return [
         Write(
@@ -147,7 +152,10 @@ def end_of_holds(snapshot: Snapshot, keys: Keys) -> list[Write]:
 
 
 def plan_own_hold(snapshot: Snapshot, keys: Keys) -> tuple[tuple[Write, ...], tuple[Effect, ...]]:
-    """Return this server's write about its own hold, and the order for its heartbeat daemon."""
+    """Return the (writes, effects) that apply or end this server's own agent hold.
+
+    The effects tell the heartbeat daemon which dead-man deadline to use.
+    """
     stored, pulse = snapshot.holds.get(snapshot.me), snapshot.peers
     if unreadable(snapshot, keys.hold(snapshot.me)) is not None or not pulse.pulse_alive:
         return (), ()

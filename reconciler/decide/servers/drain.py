@@ -1,7 +1,7 @@
 """Handles cordoned servers, which are drained by an operator or shutting down gracefully.
 
-A cordon is kept in the store, not in specs, and ends by `undrain`, with the boot that it is for, or
-at its time (`maintenance.way_back`).
+A cordon is kept in the store, not in specs, and ends in one of three ways: by `undrain`, by a
+reboot if it applies to one boot only, or by expiry (`maintenance.way_back`).
 """
 
 from reconciler.decide.actions import Write
@@ -36,7 +36,7 @@ def _is_over(snapshot: Snapshot, cordon: Cordon) -> bool:
 def is_leaving(snapshot: Snapshot, server: str) -> bool:
     """Return whether the server is shutting down gracefully.
 
-    Its silence is then no reason to fence it, as long as it owns nothing.
+    Such a server is not fenced when its heartbeats stop, provided that it owns no groups.
     """
     cordon = cordon_of(snapshot, server)
     if cordon is None or not cordon.ending_boot:
@@ -53,9 +53,9 @@ def is_leaving(snapshot: Snapshot, server: str) -> bool:
 def takes_back(snapshot: Snapshot, server: str, group: str) -> bool:
     """Return whether a drained server gets back a group that it has just released.
 
-    It does if no other available server has all data of a mirror. Only a primary can send the
-    missing data, so the group would otherwise stay down. It leaves again when the data has arrived.
-    A group that is colocated with such a group returns, too.
+    That happens if no other available server has all data of one of the group's mirrors. Only a
+    primary can send the missing data, so the group would otherwise stay down. The group moves away
+    again once the data is copied. Colocated groups return with it.
     """
     stored, release = snapshot.ownerships.get(group), snapshot.releases.get(group)
     if stored is None or release is None or group not in snapshot.specs.groups:
@@ -131,10 +131,10 @@ def plan_cordon(snapshot: Snapshot, keys: Keys, operation: Operation) -> Write |
 
 
 def _joined(there: Cordon, new: Cordon) -> Cordon:
-    """Merge two cordons, so that a drained server stays drained when it reboots.
+    """Merge a server's existing cordon record (`there`) with a `new` one.
 
-    Its reboot still does not count as a crash. Of two drains, the later one says when and how they
-    end.
+    A drained server that shuts down stays drained after the reboot, and the shutdown is not treated
+    as a crash. If both records are drains, `new` determines when and how the drain ends.
     """
     if not there.boot_id and not new.boot_id:
         end = {"until_wall": new.until_wall, "move_back": new.move_back, "procedure": ""}
@@ -147,7 +147,7 @@ def _joined(there: Cordon, new: Cordon) -> Cordon:
 
 
 def drain_result(snapshot: Snapshot, server: str) -> tuple[bool, str] | None:
-    """Return the drain's result as (ok, message), once nothing is left to wait for."""
+    """Return the result of the server's drain as (ok, message); None while it is in progress."""
     left = groups_on(snapshot, server)
     session = session_of(snapshot, server)
     if not left:
@@ -166,7 +166,7 @@ def drain_result(snapshot: Snapshot, server: str) -> tuple[bool, str] | None:
 
 
 def end_of_cordons(snapshot: Snapshot, keys: Keys) -> list[Write]:
-    """Delete the cordons of ended boots and of removed servers."""
+    """Return writes that delete the cordons of finished shutdowns and of removed servers."""
     return [
         Write(keys.cordon(name), None, stored.mod_revision)
         for name, stored in sorted(snapshot.cordons.items())
@@ -192,7 +192,10 @@ def plan_undrain(snapshot: Snapshot, keys: Keys, operation: Operation) -> tuple[
 
 
 def awaits_update(snapshot: Snapshot, server: str) -> bool:
-    """Return whether an update is going to drain this server: a group would have to move again."""
+    """Return whether a running update has yet to drain this server.
+
+    A group placed on the server would then have to move again.
+    """
     stored = snapshot.procedures.get(CLUSTER)
     if stored is None or stored.record.kind is not ProcedureKind.UPDATE:
         return False

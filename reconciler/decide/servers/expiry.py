@@ -33,9 +33,10 @@ STOP = "stop"
 
 
 def terms(policy: str, session: Session) -> dict[str, float]:
-    """Return the deadlines for a grant to this session's server, as fields of `Ownership`.
+    """Return the dead-man and watchdog timeouts to store when a group is granted to a server.
 
-    Zeros mean that the grant never expires.
+    They are taken from the server's `session`, and keyed by their field names in `Ownership`. Zeros
+    mean that the ownership never expires.
     """
     if policy != STOP or session.watchdog_s <= 0 or session.dead_man_s <= 0:
         return {"dead_man_s": 0.0, "watchdog_s": 0.0}
@@ -45,18 +46,21 @@ def terms(policy: str, session: Session) -> dict[str, float]:
 def granted_terms(
     snapshot: Snapshot, group: str, policy: str, session: Session
 ) -> dict[str, float]:
-    """Return the `terms` of a new grant, or zeros if the group does not list the proof `expired`.
+    """Return the dead-man and watchdog timeouts to store in a new grant of the group.
 
-    With deadlines, the watchdog resets an owner that stops too slowly. Only that proof needs this.
+    They are zero unless the group lists the proof `expired`. Non-zero timeouts make the watchdog
+    reset an owner that stops the group too slowly, which only that proof requires.
     """
     is_listed = snapshot.specs.expiries.get(group) is Expiry.ANY_WATCHDOG
     return terms(policy if is_listed else "", session)
 
 
 def grown_terms(record: Ownership, session: Session) -> dict[str, float] | None:
-    """Return the deadlines to store before the owner may extend its own; None if they are stored.
+    """Return the timeouts to store in `record` when the owner wants longer ones.
 
-    A record's deadlines never get shorter, because the owner may not have seen the change yet.
+    The owner may increase its dead-man or watchdog timeout only after they are stored. Return None
+    if the record needs no change. Stored timeouts never decrease, because the owner may not have
+    seen the change yet.
     """
     new = terms(record.on_store_loss, session)
     if wait_s(record) is None or not new["watchdog_s"]:
@@ -98,10 +102,11 @@ def must_hold(snapshot: Snapshot) -> bool:
 
 
 def _only_lacks_the_store(snapshot: Snapshot) -> bool:
-    """Return whether this server avoids the watchdog reset once its expiring groups have stopped.
+    """Return whether this server's dead-man time has passed, although it hears a majority.
 
-    Nothing starts after the dead-man time. A server that is cut off is not spared: if its renewals
-    arrive and the answers do not, only the reset ends the session that others wait for.
+    Such a server has lost only the store. It starts nothing, so the watchdog need not reset it once
+    its expiring groups have stopped. An isolated server must still be reset: its lease renewals may
+    be reaching the store, and then only the reset ends the session that the other servers wait for.
     """
     is_overdue = snapshot.now - snapshot.proof_at > snapshot.specs.timing.dead_man
     return is_overdue and hears_majority(snapshot)
@@ -126,9 +131,10 @@ def longest_deadlines(snapshot: Snapshot) -> tuple[float, float] | None:
 
 
 def wait_s(record: Ownership) -> float | None:
-    """Return the seconds from the end of the owner's session until the group has surely stopped.
+    """Return how many seconds after the owner's session ends the group has certainly stopped.
 
-    That allows for the owner's clock being slow and ours fast. None means that it is never certain.
+    The result includes a margin for clock drift between the servers. Return None if no amount of
+    waiting gives that certainty.
     """
     if record.on_store_loss != STOP or record.watchdog_s <= 0 or record.dead_man_s <= 0:
         return None
@@ -136,25 +142,28 @@ def wait_s(record: Ownership) -> float | None:
 
 
 def self_end_s(terms: Ownership | Promise) -> float:
-    """Return how long a server with these deadlines needs to fence itself, on our clock."""
+    """Return how many seconds a server with these timeouts needs to fence itself.
+
+    The time is as measured by the local clock.
+    """
     longest = (terms.dead_man_s + terms.watchdog_s) * (1 + CLOCK_DRIFT) + RESET_S
     return longest / (1 - CLOCK_DRIFT)
 
 
 def expires_at(snapshot: Snapshot, record: Ownership) -> float | None:
-    """Return when this ownership ends by time alone, on our monotonic clock.
+    """Return the local monotonic time at which the group's ownership expires.
 
-    None means never, or not while things stay as they are. The end of a session that still lives is
-    estimated.
+    Return None if it does not expire under the current conditions. If the owner still has a
+    session, the end of that session is estimated.
     """
     return min((at for at, _ in _deadlines(snapshot, record)), default=None)
 
 
 def is_expired(snapshot: Snapshot, record: Ownership) -> bool:
-    """Return whether the proof `expired` holds now.
+    """Return whether the owner's deadline has passed, which proves that the group has stopped.
 
-    Our view of the store must be younger than half the session TTL, or a session could have come
-    and gone unseen.
+    This requires data from the store that is newer than half the session TTL. Otherwise the owner
+    could have had another session unnoticed.
     """
     if record.owner in snapshot.sessions:
         return False
@@ -165,7 +174,10 @@ def is_expired(snapshot: Snapshot, record: Ownership) -> bool:
 
 
 def _deadlines(snapshot: Snapshot, record: Ownership) -> Iterator[tuple[float, float]]:
-    """Yield each time at which the ownership expires, and until when its conditions are known."""
+    """Yield (expiry time, time of the evidence) for each way in which the ownership can expire.
+
+    The second value is the latest time at which the conditions for that expiry were known to hold.
+    """
     owner, specs = record.owner, snapshot.specs
     expiry = specs.expiries.get(record.group)
     if owner is None or (expiry is None and record.group in specs.groups):

@@ -1,7 +1,8 @@
-"""Keeps a requested fence and a planned reboot from together breaking the etcd quorum.
+"""Prevents a requested fence and a planned reboot from together breaking the etcd quorum.
 
-The member of a server that is about to go down still answers. Whichever is requested second gives
-way. The fence of a failed server does not: the failover must use the quorum while it lasts.
+A poll cannot detect this conflict, because the etcd member of a server that is about to go down
+still responds. The earlier request therefore takes precedence over the later one. Fencing a failed
+server is never held back, because the failover must happen while there is still a quorum.
 """
 
 from collections.abc import Iterator
@@ -19,7 +20,10 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def reboot_in_the_way(snapshot: Snapshot, victim: str) -> Advice | None:
-    """Explain why the quorum needs the victim while another server goes down; None if not."""
+    """Explain why fencing `victim` would lose the quorum while another server shuts down.
+
+    Return None if it would not.
+    """
     answering = {one.server for one in snapshot.store_members if one.answered_at is not None}
     going = sorted(name for name in answering - {victim} if _goes_down(snapshot, name))
     staying = answering - {victim, *going}

@@ -9,7 +9,11 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def illness_of(snapshot: Snapshot, server: str) -> str | None:
-    """Explain why the server is unhealthy: from a fault until `resetAfter` good probes in a row."""
+    """Explain why the server is unhealthy; None if it is not.
+
+    A server is unhealthy from the fault of a health monitor until `resetAfter` consecutive probes
+    have passed.
+    """
     if not snapshot.specs.health_monitors:
         return None
     for status in _reports(snapshot, server):

@@ -64,17 +64,18 @@ def proven_off(snapshot: Snapshot, server: str, boot_id: str) -> bool:
 
 
 def any_boot(number: int) -> str:
-    """Return an id that stands for every boot that a server had before the restore.
+    """Return a placeholder boot id for all boots of a server before store generation `number`.
 
-    A fence that covers it ended all of them.
+    A fence that covers this id proves that all those boots have ended.
     """
     return f"before-generation-{number}"
 
 
 def boots_of(snapshot: Snapshot, server: str) -> tuple[str, ...]:
-    """Return the server's boots that a fence must cover, sorted.
+    """Return the sorted ids of the server's boots that a fence must prove ended.
 
-    These are the boots that own groups, the session's boot, and whatever ran before a restore.
+    These are the boots that own groups, the boot of the current session, and a placeholder for the
+    boots before a restore of the store.
     """
     boots = {
         stored.record.boot_id
@@ -90,9 +91,10 @@ def boots_of(snapshot: Snapshot, server: str) -> tuple[str, ...]:
 
 
 def fence_is_current(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the last fence succeeded, and ended every boot that the store depends on.
+    """Return whether the server's last fence succeeded and covers all its relevant boots.
 
-    Fence records are never deleted, so one may describe a boot that ended long ago.
+    A boot is relevant if a record in the store still refers to it. Fence records are never deleted,
+    so a record may describe a boot that ended long ago.
     """
     fence = snapshot.fences.get(server)
     if fence is None or not fence.record.proves_off:
@@ -101,7 +103,7 @@ def fence_is_current(snapshot: Snapshot, server: str) -> bool:
 
 
 def session_of(snapshot: Snapshot, server: str) -> Stored[Session] | None:
-    """Return the server's session, unless its boot is proven off."""
+    """Return the server's session; None if it has none, or was fenced since creating it."""
     session = snapshot.sessions.get(server)
     if session is None or proven_off(snapshot, server, session.record.boot_id):
         return None
@@ -109,16 +111,19 @@ def session_of(snapshot: Snapshot, server: str) -> Stored[Session] | None:
 
 
 def common_schema(snapshot: Snapshot) -> int:
-    """Return the newest schema that every agent in session reads.
+    """Return the newest record schema that all running agents can read.
 
-    Records are written in this one.
+    New records are written in that schema.
     """
     read = [stored.record.reads_schema for stored in snapshot.sessions.values()]
     return max(OLDEST_SCHEMA, min([SCHEMA, *read]))
 
 
 def can_judge(snapshot: Snapshot) -> bool:
-    """Return whether this server has run promptly enough to declare other servers silent."""
+    """Return whether this server may declare other servers silent.
+
+    It must not do so after it has stalled itself, because it may have missed their heartbeats.
+    """
     peers = snapshot.peers
     late_s = peers.late_ms / 1000
     return (
@@ -140,9 +145,9 @@ def reachable_peers(snapshot: Snapshot) -> dict[str, PeerView]:
 
 @memoized
 def agreed_silent(snapshot: Snapshot, server: str) -> bool:
-    """Return whether this server and all reachable peers agree that the other one is silent.
+    """Return whether this server and all reachable peers agree that `server` is silent.
 
-    Each must have missed K heartbeats from it on every path.
+    Each of them must have missed the configured number of its heartbeats on every path.
     """
     peer = snapshot.peers.peers.get(server)
     if peer is None or not peer.silent or not can_judge(snapshot):
@@ -191,7 +196,7 @@ def session_proven(snapshot: Snapshot) -> bool:
 
 
 def slot_open(snapshot: Snapshot) -> bool:
-    """Return whether a fence is in progress, or has not surely ended."""
+    """Return whether a fence is, or may still be, in progress."""
     slot = snapshot.fence_slot
     if slot is None or slot.record.closed or _executor_is_over(snapshot, slot):
         return False
@@ -199,10 +204,10 @@ def slot_open(snapshot: Snapshot) -> bool:
 
 
 def slot_end(slot: Stored[FenceIntent]) -> float:
-    """Return when the fence slot becomes free for all servers except its executor.
+    """Return when the fence in `slot` times out, so that other servers may start a new one.
 
-    An executor can send nothing before it has claimed the intent, so the timeout for the claim is
-    short.
+    A fence that its executor has not claimed yet times out sooner, because the executor sends no
+    command before the claim.
     """
     intent = slot.record
     claimed = intent.counts_from is not None
@@ -232,11 +237,11 @@ def named_in_slot(snapshot: Snapshot, server: str) -> bool:
 
 
 def role(snapshot: Snapshot) -> Role:
-    """Return this server's role.
+    """Return this server's role in making decisions for the cluster.
 
-    A COORDINATOR decides. With VACANT there is none, and this server may become it with its first
-    decision. A DEPUTY suspects the coordinator: it may challenge it, and depose it if it does not
-    answer.
+    COORDINATOR makes the decisions. VACANT means that there is no coordinator, and this server may
+    take the role with its next decision. DEPUTY means that this server suspects the coordinator: it
+    may challenge the coordinator, and replace it if there is no answer.
     """
     own = snapshot.own_session
     if own is None or not session_proven(snapshot) or named_in_slot(snapshot, snapshot.me):
@@ -280,7 +285,7 @@ def hears_too_few(peer: PeerView, servers: Collection[str]) -> bool:
 
 @memoized
 def owned_by(snapshot: Snapshot) -> dict[str | None, dict[str, Stored[Ownership]]]:
-    """Return the ownership records of each server that has any, by group."""
+    """Map each server that owns groups to its ownership records, keyed by group."""
     found: dict[str | None, dict[str, Stored[Ownership]]] = defaultdict(dict)
     for group, stored in snapshot.ownerships.items():
         found[stored.record.owner][group] = stored
@@ -294,10 +299,10 @@ def own_groups(snapshot: Snapshot) -> set[str]:
 
 
 def hears_majority(snapshot: Snapshot, within_s: float = 0.0) -> bool:
-    """Return whether this server and those it hears are more than half of the cluster.
+    """Return whether this server and the servers that it hears form a majority of the cluster.
 
-    `within_s` also counts servers heard that recently, for decisions that one late heartbeat must
-    not change.
+    Servers heard within the last `within_s` seconds count too, so that one late heartbeat does not
+    change the result.
     """
     heard = {
         name

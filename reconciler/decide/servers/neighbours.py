@@ -6,14 +6,15 @@ from reconciler.decide.snapshot import Specs
 from reconciler.pulse.ring import nearest
 
 ALARM_INTERVALS = 6
-"""How many heartbeat intervals after its neighbours other servers may declare a server silent."""
+"""The extra heartbeat intervals that non-neighbours need to declare a server silent."""
 
 
 def near(specs: Specs, server: str, others: Collection[str]) -> list[str]:
-    """Return the other servers that test and use this server's fence devices, in order.
+    """Return the servers among `others` that test and use the fence devices of `server`.
 
-    A BMC takes only a few sessions, and a dead one must not be tried by hundreds of servers before
-    the next level is.
+    Their order is preserved. Their number is limited, because a BMC accepts only a few sessions.
+    The limit also keeps hundreds of servers from trying a dead BMC before the next fence level is
+    used.
     """
     count = specs.cluster.spec.heartbeat_neighbours
     chosen = nearest(server, others, count) if count else set(others)

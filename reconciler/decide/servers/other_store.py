@@ -1,8 +1,9 @@
 """Detects that a different etcd cluster answers at a member's address, as after `store recover`.
 
-An abandoned server gets no heartbeats once it was removed or the keys were rotated, so this is all
-that it can learn. It is no proof, because the other server may just have been reinstalled: running
-groups continue, but nothing is granted and no server is fenced automatically.
+A server that was left out of the recovery receives no heartbeats once it is removed or the keys are
+rotated, so it has no other way to notice. The finding is not conclusive, because the other server
+may just have been reinstalled. Running groups therefore continue, but no group is granted and no
+server is fenced automatically.
 """
 
 from reconciler.decide.actions import AskMembers, Effect
@@ -30,20 +31,20 @@ def maybe_replaced(snapshot: Snapshot) -> str | None:
 
 
 def follow_up(snapshot: Snapshot) -> tuple[Effect, ...]:
-    """Keep polling the members after another store was found.
+    """Return the order to poll the etcd members again after a different store was detected.
 
-    Only an answer clears the finding, and a server that is not the coordinator would otherwise poll
-    again only when the repaired member has crashed.
+    Only a response from the repaired member clears that finding. Without this order, a server that
+    is not the coordinator would not poll again until that member had crashed.
     """
     found = any(member.foreign_since is not None for member in snapshot.store_members)
     return (AskMembers(),) if found and not members_known(snapshot) else ()
 
 
 def is_bypassed(snapshot: Snapshot, after: float = float("-inf")) -> bool:
-    """Return whether an operator has lifted the barrier during this session.
+    """Return whether an operator has bypassed the startup barrier during this agent's session.
 
-    That must outlast one decision, because a missing owner is challenged and fenced before its
-    groups can start.
+    The bypass must last for more than one decision, because a missing owner has to be challenged
+    and fenced before its groups can start.
     """
     own = snapshot.own_session
     return own is not None and any(

@@ -1,7 +1,8 @@
-"""Computes how long a server may be silent before it is fenced for that alone.
+"""Computes how long a server may be silent before it is fenced for missing heartbeats.
 
-Invariant: silence within `stallTolerance` powers nobody off. Only evidence ends the wait: the
-server's own fence device reads *off*. A new boot needs no fence, because it releases its groups.
+Invariant: no server is powered off for a silence within `stallTolerance`. The wait ends early only
+if the server's own fence device reads *off*. A server that has rebooted needs no fence, because it
+releases its groups itself.
 """
 
 from reconciler.decide.servers.membership import fence_is_current, hears_majority, named_in_slot
@@ -10,7 +11,7 @@ from reconciler.decide.snapshot import Snapshot
 CHALLENGE_RENEW_S = 5.0
 SUSPECT_MISSES = 2
 IDLE_SHARE = 0.75
-"""The share of the session's lifetime for which a server that owns nothing may be silent.
+"""The fraction of the session TTL for which a server without groups may be silent.
 
 It must be below 1, because such a server is not fenced once its session has expired.
 """
@@ -26,7 +27,10 @@ def silent_since(snapshot: Snapshot, server: str) -> float:
 
 
 def tolerated_until(snapshot: Snapshot, server: str, since: float, *, idle: bool = False) -> float:
-    """Return until when a fault of the server that began at `since` is treated as transient."""
+    """Return the time until which a fault of the server is tolerated as a temporary stall.
+
+    `since` is the time at which the fault began.
+    """
     timing = snapshot.specs.timing
     if not timing.stall_tolerance:
         return float("-inf")
@@ -42,8 +46,9 @@ def tolerated_until(snapshot: Snapshot, server: str, since: float, *, idle: bool
 def _could_answer_since(snapshot: Snapshot) -> float:
     """Return when the store became reachable again, if this server hears no majority.
 
-    One switch may have carried all heartbeats and the store. The store comes back on another
-    network, later for some servers than for others, and until then nobody could show life.
+    One failed switch may have interrupted both the heartbeats and the store. Servers reconnect to
+    the store over another network, some later than others. Before that, no server could prove that
+    it was alive.
     """
     if hears_majority(snapshot):
         return float("-inf")

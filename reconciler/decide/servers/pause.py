@@ -1,8 +1,8 @@
 """Tells what is paused (in maintenance mode). Every automatic action checks here first.
 
-Invariant: a pause only suspends actions. It gives no permit, is no proof, and changes no deadline:
-dead-man, watchdog and freeze work as usual. So a server that misses a pause, or its end, cannot
-become a second owner.
+Invariant: a pause only suspends actions. It gives no right to run a group and changes no deadline:
+the dead-man timer, the watchdog and the freezing of groups work as usual. So a server that misses a
+pause, or its end, cannot become a second owner.
 """
 
 from reconciler.decide.keys import Keys
@@ -12,7 +12,10 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def pause_of(snapshot: Snapshot, target: str = CLUSTER) -> Pause | None:
-    """Return the cluster's pause, or else this target's. An unreadable record counts as a pause."""
+    """Return the pause (maintenance mode) that applies to `target`, or None.
+
+    A pause of the whole cluster takes precedence. An unreadable pause record counts as a pause.
+    """
     if not snapshot.pauses and not snapshot.unreadable:
         return None
     keys = Keys(snapshot.specs.cluster.metadata.name)
@@ -35,15 +38,19 @@ def _target_of(snapshot: Snapshot, group: str) -> str:
 
 
 def pause_on(snapshot: Snapshot, server: str) -> Pause | None:
-    """Return a pause that stopping this server would violate: the cluster's, or a group's there."""
+    """Return a pause that forbids stopping the server, or None.
+
+    That is a pause of the whole cluster, or of a group on that server.
+    """
     found = (pause_of_group(snapshot, group) for group in groups_on(snapshot, server))
     return pause_of(snapshot) or next(filter(None, found), None)
 
 
 def is_spared(snapshot: Snapshot, server: str) -> bool:
-    """Return whether only an operator may have this server fenced.
+    """Return whether maintenance mode forbids fencing the server automatically.
 
-    A pause of some of its groups must not keep the others from a failover.
+    It does not if only some of the server's groups are paused, because the other groups must still
+    be able to fail over.
     """
     if pause_of(snapshot) is not None:
         return True

@@ -31,7 +31,7 @@ def promise_of(snapshot: Snapshot, server: str, boot_id: str) -> Promise | None:
 
 
 def _is_wanted(snapshot: Snapshot) -> bool:
-    """Return whether a group needs this server to fence itself, and the heartbeat daemon can."""
+    """Return whether a group relies on this server's self-fencing, and its daemon supports that."""
     pulse, needed = snapshot.peers, snapshot.specs.promises_needed
     if pulse.self_fencing is None or not pulse.watchdog_s:
         return False
@@ -58,9 +58,9 @@ def _is_bound(snapshot: Snapshot) -> bool:
 
 
 def needs_self_fencing(snapshot: Snapshot) -> bool:
-    """Return whether anything that the self-fencing promise covers runs here or may start.
+    """Return whether this server runs, or may start, a group that relies on self-fencing.
 
-    A server that has stopped everything in time is not reset.
+    If it does not, for example because it stopped its groups in time, it need not be reset.
     """
     if not _is_bound(snapshot):
         return False
@@ -72,7 +72,11 @@ def needs_self_fencing(snapshot: Snapshot) -> bool:
 
 
 def broken_promise(snapshot: Snapshot) -> str | None:
-    """Explain why nothing may start yet; None once the heartbeat daemon enforces the promise."""
+    """Explain why this server must not start groups until its self-fencing is active.
+
+    Return None if the heartbeat daemon and the watchdog enforce the promised timeouts, or if no
+    promise applies.
+    """
     if not _is_bound(snapshot):
         return None
     pulse, promise = snapshot.peers, promise_of(snapshot, snapshot.me, snapshot.boot_id)
@@ -84,7 +88,7 @@ def broken_promise(snapshot: Snapshot) -> str | None:
 
 
 def own_promise(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
-    """Store, renew or withdraw this server's promise."""
+    """Return the write that stores, renews or withdraws this server's self-fencing promise."""
     me, pulse, key = snapshot.me, snapshot.peers, keys.promise(snapshot.me)
     stored = snapshot.promises.get(me)
     if not pulse.pulse_alive or not session_proven(snapshot) or unreadable(snapshot, key):
@@ -116,7 +120,11 @@ def own_promise(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
 
 
 def for_an_older_coordinator(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
-    """Delete promises under an older coordinator, because its successor would rely on them."""
+    """Return writes that delete outdated self-fencing promises for an older coordinator.
+
+    A coordinator of an older version does not delete them itself, and a newer successor would rely
+    on them.
+    """
     holder = snapshot.coordinator
     session = snapshot.sessions.get(holder.record.server) if holder else None
     if session is None or FEATURE in session.record.features or not session_proven(snapshot):
@@ -125,7 +133,7 @@ def for_an_older_coordinator(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...
 
 
 def end_of_promises(snapshot: Snapshot, keys: Keys) -> list[Write]:
-    """Delete the promises of removed servers, and of those whose agent was downgraded."""
+    """Return writes that delete the self-fencing promises of removed or downgraded servers."""
     return [
         Write(keys.promise(name), None, stored.mod_revision)
         for name, stored in sorted(snapshot.promises.items())

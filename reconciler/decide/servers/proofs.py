@@ -35,8 +35,9 @@ def proof_of_stop(snapshot: Snapshot, record: Ownership) -> Proof | None:
 
 
 def is_accepted(spec: GroupSpec, proof: Proof) -> bool:
-    """Return whether the group accepts the proof from `proof_of_stop`.
+    """Return whether the group accepts this kind of proof that its owner has stopped.
 
-    That function returns `expired` only for groups that accept it, even if they do not list it.
+    `proof` must come from `proof_of_stop`. That function returns `expired` only for groups that
+    accept it, which may include groups that do not list it.
     """
     return proof is Proof.EXPIRED or proof.value in spec.proofs

@@ -1,8 +1,9 @@
 """Tells whether clients can reach a floating address on a server, from the servers' `LinkReport`s.
 
 A server is cut off if its link is down, or if it has lost all its peers on the address's network.
-Lost peers count against it only if one of them is in contact there, or if several are lost and
-nobody is.
+The loss of its peers is blamed on the server only in two cases: one of those peers still has
+contact with another server on that network, or several peers are lost and no servers have contact
+there.
 """
 
 from collections.abc import Mapping
@@ -54,13 +55,19 @@ def _reports(snapshot: Snapshot) -> dict[str, LinkReport]:
 
 @memoized
 def losses(snapshot: Snapshot) -> dict[str, LinkReport]:
-    """Return the current link reports that show a loss. Without any, no server is cut off."""
+    """Return, by server, the current reports of a lost link or a lost peer.
+
+    If the result is empty, no server is cut off from its clients.
+    """
     return {server: report for server, report in _reports(snapshot).items() if report.has_loss}
 
 
 @memoized
 def reach_of(snapshot: Snapshot, server: str, link: str, network: str) -> Reach:
-    """Judge one link of a server. `network` is "" if no heartbeats travel over it."""
+    """Return whether, and how reliably, clients can reach the server over this link.
+
+    `network` is the link's heartbeat network, or "" if it carries no heartbeats.
+    """
     own = _carrier(snapshot, server, link)
     if own is Contact.LOST:
         return Reach.LINK_DOWN
@@ -85,9 +92,11 @@ def _carrier(snapshot: Snapshot, server: str, link: str) -> Contact | None:
 
 @memoized
 def _contacts(snapshot: Snapshot, link: str, network: str) -> Mapping[str, Mapping[str, Contact]]:
-    """Return, for each pair of servers in session, the worse of their reports about each other.
+    """Return the state of the connection between each pair of servers on `network`.
 
-    A server whose own link is down is left out, because losing it says nothing about the others.
+    If two servers report different states, the worse one is used. Servers without a session are
+    left out. So are servers whose own link is down, because their loss says nothing about the
+    others.
     """
     present = {
         server

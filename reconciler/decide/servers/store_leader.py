@@ -18,7 +18,7 @@ STEADY_FOR_S = 3.0
 
 
 def members_known(snapshot: Snapshot, within_s: float = POLL_INTERVAL_S) -> bool:
-    """Return whether the voting members were asked recently."""
+    """Return whether the voting etcd members were polled within the last `within_s` seconds."""
     return any(
         member.answered_at is not None and snapshot.now - member.answered_at < within_s
         for member in snapshot.store_members
@@ -45,5 +45,5 @@ def better_leader(snapshot: Snapshot) -> str | None:
 
 
 def without_groups(voters: Collection[str], owners: Collection[str]) -> str | None:
-    """Return the first voter that owns nothing."""
+    """Return the first voting etcd member, by name, whose server owns no group; else None."""
     return next((name for name in sorted(voters) if name not in owners), None)

@@ -24,7 +24,10 @@ def generation(snapshot: Snapshot) -> int:
 
 
 def first_epoch(snapshot: Snapshot) -> int:
-    """Return the last epoch from before the restore. Only later ones are granted or activated."""
+    """Return the epoch number at which the store's current generation begins.
+
+    Only higher epochs are granted or started. All others date from before the last restore.
+    """
     return generation(snapshot) << COUNTER_BITS
 
 
@@ -56,7 +59,10 @@ def doubt(snapshot: Snapshot) -> str | None:
 
 
 def _has_newer_store(snapshot: Snapshot, number: int) -> str | None:
-    """Return a server whose last heartbeat named a later generation, even if it is silent now."""
+    """Return a server that has announced a store generation above `number`, or None.
+
+    The server's last heartbeat counts even if the server is silent now.
+    """
     peers = snapshot.peers.peers
     return min((name for name, peer in peers.items() if peer.generation > number), default=None)
 
@@ -81,7 +87,7 @@ def left_from_before(snapshot: Snapshot) -> list[str]:
 
 
 def in_doubt(snapshot: Snapshot, server: str) -> bool:
-    """Return whether this server may still run something from before the restore."""
+    """Return whether the server may still run groups from before the store was restored."""
     return snapshot.store_life is not None and server in snapshot.store_life.record.doubted
 
 
@@ -129,7 +135,10 @@ def plan_store(snapshot: Snapshot, keys: Keys) -> Write | None:
 
 
 def forget_owner(snapshot: Snapshot, keys: Keys, name: str) -> Write | None:
-    """Clear the owner of a record from before the restore, once no server can still run it."""
+    """Return the write that clears a group's owner recorded before the store was restored.
+
+    Call this only once no server can still be running the group from before the restore.
+    """
     stored, floor = snapshot.ownerships.get(name), first_epoch(snapshot)
     if stored is None or stored.record.epoch >= floor or snapshot.store_life is None:
         return None
