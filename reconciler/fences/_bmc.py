@@ -348,7 +348,9 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
         if wanted is None:
             return found
         if found is None:
-            raise FenceError(f"{self._name()} reports no {self.identity}, the spec asks for one")
+            raise FenceError(
+                f"{self._name()} reports no {self.identity}, although the spec requires one"
+            )
         if not same_guid(wanted, found):
             raise FenceError(
                 f"{self._name()} belongs to another server: its {self.identity} is {found}, the "

@@ -260,4 +260,4 @@ def _fence_error(target: Target, error: Exception) -> FenceError:
         return FenceError(f"{target}: {error}")
     if isinstance(error, OSError):
         return FenceError(f"{target} cannot be reached: {error.strerror or error}")
-    return FenceError(f"{target} answered nonsense ({type(error).__name__}: {error})")
+    return FenceError(f"{target} sent an invalid response ({type(error).__name__}: {error})")

@@ -124,7 +124,10 @@ class Agent(FenceType):
             if not _KEY.fullmatch(key):
                 raise ValueError(f"'{key[:60]}' is not the name of an option")
             if key == "action":
-                raise ValueError("'action' is set by each operation")
+                raise ValueError(
+                    "the option 'action' is not allowed, because the cluster sets it for each "
+                    "operation"
+                )
         for key, value in self.options.items():
             if _SECRET.search(key) and not key.endswith("_script"):
                 raise ValueError(
@@ -223,7 +226,8 @@ class AgentDevice:
         The fence agent would die with the server after *off*, and never send *on*.
         """
         raise FenceError(
-            f"{self._name()} would end together with this server, so it could not switch it on"
+            f"{self._name()} would stop when this server powers off, so it could not power the "
+            "server on again"
         )
 
     async def status(self) -> PowerState:
@@ -280,8 +284,8 @@ class AgentDevice:
             return
         if self._settings.program in _NO_POWER_SWITCH or _is_fabric(await self._metadata(end)):
             raise FenceError(
-                f"{self._name()} does not switch the power: at most it cuts a server off, which "
-                "keeps running. Use the agent of its BMC, PDU, hypervisor or cloud"
+                f"{self._name()} does not switch the power: at most it disconnects a server, "
+                "which then keeps running. Use the agent of its BMC, PDU, hypervisor or cloud"
             )
         self._switches_power = version
 

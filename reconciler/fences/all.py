@@ -69,7 +69,7 @@ class All(FenceType):
         default=None,
         validate_default=True,
         example="60s",
-        default_text="the longest of its devices'",
+        default_text="the longest timeout of its devices",
     )
 
     @field_validator("devices")
@@ -78,7 +78,9 @@ class All(FenceType):
         for device in devices:
             if not _settings(device).reads_power:
                 kind = device.get("type")
-                raise ValueError(f"'{kind}' cannot read the power: give it a level of its own")
+                raise ValueError(
+                    f"'{kind}' cannot read the power state: put it in a separate fencing level"
+                )
         return devices
 
     @field_validator("timeout")
@@ -156,7 +158,7 @@ class AllDevices:
         states = {report.before for report in reports}
         before = PowerState.ON if states == {PowerState.ON} else PowerState.OFF
         if any(report.after is not PowerState.OFF for report in reports):
-            raise FenceError("not every device reports off after its command")
+            raise FenceError("not every fence device reports power off after the power-off command")
         guid = _common([report.guid for report in reports])
         took = (time.monotonic() - started) * 1000
         return PowerOffReport(before, PowerState.OFF, guid, took)

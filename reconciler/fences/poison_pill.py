@@ -82,7 +82,10 @@ class PoisonPill(FenceType):
     def mistake(self, server: str) -> tuple[str, str] | None:
         if self.server == server:
             return None
-        return "server", f"this level would end {self.server}, not {server}; write server: {server}"
+        return (
+            "server",
+            f"this fencing level would reset {self.server}, not {server}; write server: {server}",
+        )
 
 
 class PoisonPillDevice:
@@ -120,7 +123,7 @@ class PoisonPillDevice:
             said = await self._call(lambda disk: str(_wait_s(disk.promise())))
         except FenceError as error:
             return SelfTest(False, str(error), (time.monotonic() - began) * 1000)
-        detail = f"a pill ends {self._settings.server} within {float(said):.1f} s"
+        detail = f"a poison pill resets {self._settings.server} within {float(said):.1f} s"
         return SelfTest(True, detail, (time.monotonic() - began) * 1000)
 
     async def status(self) -> PowerState:
@@ -155,7 +158,8 @@ class PoisonPillDevice:
                 # This boot is newer or much older, so its end would prove nothing about the boots
                 # to be fenced.
                 text = (
-                    f"the promise is from boot {promise['boot_id']}, which this fence must not end"
+                    f"the watchdog promise on the disk is from boot {promise['boot_id']}, "
+                    "which is not the boot that is being fenced"
                 )
                 raise FenceError(text)
             wait = _wait_s(promise)
@@ -179,7 +183,9 @@ class PoisonPillDevice:
                     # was calculated from stale values.
                     raise FenceError(f"{self._settings.server} changed its promise meanwhile")
                 if disk.promise() != now:
-                    text = f"{self._settings.server} still writes to the disk, so it has not ended"
+                    text = (
+                        f"{self._settings.server} still writes to the disk, so it is still running"
+                    )
                     raise FenceError(text)
         took = (time.monotonic() - began) * 1000
         boot_id = str(promise["boot_id"])
@@ -233,7 +239,9 @@ class _Disk:
         Raises `FenceError` if reading it back gives different data.
         """
         if self._number is None:
-            raise FenceError("the promise must be read before a pill is written")
+            raise FenceError(
+                "the server's watchdog promise must be read before a poison pill is written"
+            )
         block = write_note({"boot_id": boot_id, "nonce": token_hex(8)})
         self._buffer[:] = block
         try:
@@ -241,7 +249,9 @@ class _Disk:
         except OSError as error:
             raise FenceError(f"{self._settings.disk}: {error.strerror}") from None
         if self._read(pill_offset(self._number)) != block:
-            raise FenceError("the pill was not read back as it was written")
+            raise FenceError(
+                "the poison pill that was read back from the disk differs from what was written"
+            )
 
     def _read(self, offset: int) -> bytes:
         try:
@@ -261,5 +271,8 @@ def _wait_s(promise: dict[str, Any]) -> float:
     """
     watchdog, patience = float(promise["watchdog_s"]), float(promise["patience_s"])
     if watchdog <= 0:
-        raise FenceError(f"{promise['server']} has no armed watchdog: a pill would prove nothing")
+        raise FenceError(
+            f"{promise['server']} has no armed watchdog: a poison pill would not prove that it "
+            "has stopped"
+        )
     return (watchdog + patience) * (1 + CLOCK_DRIFT) / (1 - CLOCK_DRIFT) + RESET_S

@@ -78,7 +78,7 @@ class Redfish(BmcSettings):
         "Path of the system, for a BMC that has several.",
         default=None,
         example="/redfish/v1/Systems/1",
-        default_text="the only one",
+        default_text="the BMC's only system",
     )
     timeout: Annotated[Duration, Field(ge=0.2, le=120)] = live_field(
         "Timeout for a whole operation, from login until the device reports that the power is "

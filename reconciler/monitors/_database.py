@@ -54,7 +54,7 @@ class DatabaseMonitor(Levels, Tls, Login):
     @model_validator(mode="after")
     def _one_way(self) -> Self:
         if getattr(self, "socket", None) and (self.addresses or self.tls == "required"):
-            raise ValueError("with a socket, leave addresses and tls out")
+            raise ValueError("addresses and tls cannot be set together with socket")
         return self
 
     def settings(self, site: Site) -> dict[str, Any]:

@@ -69,7 +69,7 @@ class PairMonitor(MirrorMonitor):
             await site.host.mirrors.ask(self.resource, {"do": "resync", "how": "checksum"})
         except HostError as error:
             return self.bad(f"{text}, and they cannot be copied: {error}")
-        return Sample(True, f"{text}: what differs is copied again", warning=True)
+        return Sample(True, f"{text}: the differing blocks are copied again", warning=True)
 
 
 def different_parts(view: EngineView) -> int:

@@ -158,8 +158,8 @@ def password_field() -> Any:
 def login_retry_field() -> float:
     return monitor_field(
         "Pause after a refused login, so that the account is not locked. Each further refusal "
-        "doubles it, and touching the password file ends it. Meanwhile the probes go on without "
-        "the account.",
+        "doubles it, and touching the password file ends it. During the pause, the probes run "
+        "without logging in.",
         default=3600.0,
     )
 
@@ -209,7 +209,7 @@ def ca_field() -> Any:
         "Certificates that are trusted, a PEM file on each server.",
         default=None,
         example="/etc/ssl/our-ca.pem",
-        default_text="the system's",
+        default_text="the system's CA certificates",
     )
 
 
@@ -224,8 +224,8 @@ def server_name_field() -> Any:
 
 def expiry_field() -> float:
     return monitor_field(
-        "Warn this long before the certificate ends, but only in the last quarter of its life. "
-        "0s never warns.",
+        "Warn this long before the certificate expires, but only in the last quarter of its "
+        "validity period. 0s never warns.",
         default=14 * 86400.0,
     )
 
@@ -271,7 +271,10 @@ class StartTlsMonitor(Certificate, Login):
     ports: ClassVar[tuple[int, int]]
 
     port: Port | None = monitor_field(
-        "Port of the service.", default=None, example=1025, default_text="the protocol's, by `tls`"
+        "Port of the service.",
+        default=None,
+        example=1025,
+        default_text="the protocol's standard port, depending on `tls`",
     )
     tls: Literal["none", "starttls", "implicit"] | None = monitor_field(
         "starttls: the connection must be upgraded to TLS before the login; implicit: it uses TLS "

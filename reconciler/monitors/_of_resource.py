@@ -26,7 +26,7 @@ class OfResource(MonitorType):
     @model_validator(mode="after")
     def _names_a_resource(self) -> Self:
         if self.resource is None and not self.target.startswith("resource/"):
-            raise ValueError(f"say which {self.watches} is checked: give resource")
+            raise ValueError(f"say which {self.watches} is checked: set the field resource")
         return self
 
     @property

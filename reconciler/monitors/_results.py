@@ -39,7 +39,9 @@ REACTIONS: Mapping[str, Reaction] = {
 def _result(text: str) -> str:
     if text not in REACTIONS:
         hint = suggestion(text, list(map(str, REACTIONS)))
-        raise ValueError(f"{text[:40]!r} is not a result with a reaction{hint}")
+        raise ValueError(
+            f"{text[:40]!r} is not a probe result for which a reaction can be set{hint}"
+        )
     return text
 
 

@@ -56,7 +56,7 @@ class Disk(MonitorType):
         "Volume to check, if the resource has several.",
         default=None,
         example="wal",
-        default_text="its first one",
+        default_text="the resource's first volume",
     )
     file: Directory | None = monitor_field(
         "File that is written and read. A file that holds other data is never overwritten.",
@@ -78,7 +78,7 @@ class Disk(MonitorType):
         if sum(one is not None for one in (self.resource, self.file, self.device)) != 1:
             raise ValueError("give one of resource, file and device")
         if self.volume is not None and self.resource is None:
-            raise ValueError("volume needs the resource that has it")
+            raise ValueError("volume can only be set together with resource")
         return self
 
     def resources(self) -> tuple[tuple[str, str], ...]:

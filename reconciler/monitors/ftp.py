@@ -43,7 +43,7 @@ class Ftp(StartTlsMonitor):
     @model_validator(mode="after")
     def _with_user(self) -> Self:
         if not self.user and (self.write or self.directory != "."):
-            raise ValueError("directory and write need a user, such as anonymous")
+            raise ValueError("the fields directory and write require a user, such as anonymous")
         return self
 
     def settings(self, site: Site) -> dict[str, Any]:

@@ -35,7 +35,7 @@ def _url(text: str) -> str:
     if parts.username is not None or parts.password is not None:
         raise ValueError("leave user and password out of the URL: specs are not secret")
     if not text.isascii() or not text.isprintable() or " " in text:
-        raise ValueError("write anything but printable ASCII as %XX")
+        raise ValueError("encode characters other than printable ASCII as %XX")
     return text
 
 
@@ -51,7 +51,7 @@ def _status(text: str) -> str:
 
 def _free_header(name: str) -> str:
     if name.lower() in _OWN_HEADERS:
-        raise ValueError(f"the monitor writes {name} itself{_OWN_HEADERS[name.lower()]}")
+        raise ValueError(f"the monitor sets the header {name} itself{_OWN_HEADERS[name.lower()]}")
     return name
 
 

@@ -47,7 +47,9 @@ class Multi(MonitorType):
         example=2,
         default_text="all",
     )
-    warn_at: int = monitor_field("Number of faulty members at which it warns.", default=1, ge=1)
+    warn_at: int = monitor_field(
+        "Number of faulty members at which this monitor warns.", default=1, ge=1
+    )
 
     @model_validator(mode="after")
     def _reachable(self) -> Self:

@@ -39,7 +39,10 @@ class Odbc(Levels):
     type: Literal["odbc"] = type_field("odbc", aliases, impact="monitor")
     data_source: Line = monitor_field("Name of the data source (DSN).", example="shop")
     user: Line | None = monitor_field(
-        "User that logs in.", default=None, example="monitor", default_text="the data source's"
+        "User that logs in.",
+        default=None,
+        example="monitor",
+        default_text="the data source's setting",
     )
     password: SecretSource | None = password_field()
     login_retry: Annotated[Duration, Field(ge=1)] = login_retry_field()

@@ -34,7 +34,7 @@ class Tuxedo(CommandMonitor):
     home: Directory = monitor_field("Installation directory (TUXDIR).", example="/opt/tuxedo")
     config: Directory = monitor_field("The application's TUXCONFIG.", example="/srv/bank/tuxconfig")
     programs: Words = monitor_field(
-        "Servers of which at least one copy must run.", default=("BBL",)
+        "Names of Tuxedo servers. At least one instance of each must be running.", default=("BBL",)
     )
 
     async def sample(self, site: Site) -> Sample:

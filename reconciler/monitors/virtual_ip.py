@@ -36,7 +36,7 @@ class VirtualIp(OfResource):
         "it does not; any other: the query failed, which is a warning.",
         default=None,
         example=["/usr/local/bin/router-has-route"],
-        default_text="only the daemon of this server is asked",
+        default_text="only the routing daemon on this server is queried",
     )
 
     async def sample(self, site: Site) -> Sample:

@@ -98,19 +98,19 @@ class Volume(Model):
         "File system type of the volume.",
         default=None,
         example="xfs",
-        default_text="that of the disk",
+        default_text="the disk's file system type",
     )
     mount_options: MountOptions | None = resource_field(
         "Mount options of the volume.",
         default=None,
         example="noatime",
-        default_text="those of the disk",
+        default_text="the disk's mount options",
     )
     check: Literal["never", "always"] | None = live_field(
         "Whether the file system is checked before each mount.",
         default=None,
         example="always",
-        default_text="as the disk",
+        default_text="the disk's setting",
     )
 
 
@@ -122,7 +122,7 @@ class MirroredDisk(MountedDisk):
         "grow online. It cannot be decreased.",
         default=None,
         example="256MiB",
-        default_text="what the volumes need",
+        default_text="the total size that the volumes need",
     )
     mount_point: MountPoint | None = resource_field(
         "Directory that the file system is mounted on.",
@@ -164,7 +164,7 @@ class MirroredDisk(MountedDisk):
         "Networks used for replication, in order of preference.",
         default=(),
         example=["private"],
-        default_text="those of its servers, by name",
+        default_text="the networks of the mirror's servers, sorted by name",
     )
     peer_timeout: Annotated[Duration, Field(ge=0.2, le=60)] = resource_field(
         "Time without a response after which the mirror continues without the other side. Writes "

@@ -34,18 +34,21 @@ _KERNEL = (
     "them only through a floating-ip of the group, and keep fencing on"
 )
 _SYSTEMD = (
-    "it hands work to systemd, where the dead-man reaches only named units; use type: service, "
-    "which covers the whole unit"
+    "the resource starts work through systemd, where the dead-man timer can stop only units that "
+    "are named explicitly; use type: service, which covers the whole unit"
 )
 _CONTAINER = (
-    "it starts a container, which a freeze or the dead-man reaches only by a fixed name; use "
-    "agent heartbeat:docker or heartbeat:podman without a restart policy"
+    "it starts a container, which a freeze or the dead-man timer can stop only if it has a fixed "
+    "name; use agent heartbeat:docker or heartbeat:podman without a restart policy"
 )
 _MACHINE = (
-    "it starts a virtual machine, which a freeze or the dead-man may miss; use type: "
+    "it starts a virtual machine, which a freeze or the dead-man timer may fail to stop; use type: "
     "virtual-machine with domain"
 )
-_ADDRESS = "a freeze or the dead-man does not remove its address; use type: floating-ip"
+_ADDRESS = (
+    "a freeze or the dead-man timer does not remove this resource's IP address; "
+    "use type: floating-ip"
+)
 _BY_TEXT = {
     r"\bsystemctl\b.*\b(re)?start\b|\bsystemd-run\b|\b(service |init\.d/)\S+ start": _SYSTEMD,
     r"\b(docker|podman|lxc|incus|machinectl)\b.*\b(run|start|up)\b": _CONTAINER,

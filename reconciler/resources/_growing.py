@@ -77,7 +77,8 @@ async def _ask(place: Place, name: str, view: EngineView, size: int, progress: P
     # beyond the end of the mirror.
     if view.details.get("room") and not view.details.get("checks_growth"):
         raise HostError(
-            "its engine was started before the upgrade, and would not check the added range; "
+            "its mirror engine was started before the upgrade, and would not check that the added "
+            "space is blank; "
             f"next: drain and reboot {place.server}"
         )
     if view.details.get("room") and view.details.get("follows_older_engine"):
@@ -189,14 +190,15 @@ class Growing:
     async def _view(self) -> EngineView:
         view = await self.place.host.mirrors.view(self.place.name)
         if view is None:
-            raise HostError("its engine ended")
+            raise HostError("its mirror engine has exited")
         return view
 
     def _may_grow(self, view: EngineView, wanted: MirrorPlan) -> None:
         theirs = int(view.details.get("peer_size", 0))
         if view.details.get("connected") and theirs < wanted.size:
             raise _Waits(
-                f"{wanted.peer} has {format_size(theirs)} yet, not {format_size(wanted.size)}"
+                f"{wanted.peer} has {format_size(theirs)} so far, and must first grow to "
+                f"{format_size(wanted.size)}"
             )
 
     async def _volume(self, view: EngineView, volume: DiskVolume, device: str) -> None:

@@ -73,7 +73,7 @@ class Migration(Model):
         "Network over which the guest's memory is sent, encrypted.",
         default=None,
         example="private",
-        default_text="the first that both servers have, by name",
+        default_text="the first network, in order of name, that both servers have",
     )
     downtime: Annotated[Duration, Field(ge=0.001, le=60)] = live_field(
         "Maximum time for which the guest is paused while the last of its memory is sent. The "
@@ -130,7 +130,7 @@ class Migration(Model):
         if self.network:
             common = [name for name in common if name == self.network]
         if not common:
-            raise HostError(f"{source} and {target} have no network in common for it")
+            raise HostError(f"{source} and {target} have no network in common for the migration")
         host = theirs[common[0]]
         return f"[{host}]" if ":" in host else host
 
@@ -175,7 +175,7 @@ async def _connect(place: Place, host: str, port: int) -> None:
     while reason := await _begin(place, host, port):
         reasons[reason] = None
         if place.clock.now() > deadline:
-            raise HostError(f"the other server is not ready: {'; '.join(reasons)}")
+            raise HostError(f"the destination server is not ready: {'; '.join(reasons)}")
         await place.clock.sleep(RETRY_S)
 
 

@@ -192,7 +192,7 @@ class ServingSide:
             raise ResourceError(refusal, retry=False)
         if (seen := max(view.header.floor, current.epoch if current else 0)) > permit.epoch:
             raise ResourceError(
-                f"it had a primary at the newer epoch {seen}; "
+                f"the mirror had a primary at the newer epoch {seen}; "
                 f"if it came from another group, stop and start group/{place.group}",
                 retry=False,
             )

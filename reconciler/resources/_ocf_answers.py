@@ -41,7 +41,7 @@ def is_refusal(code: int | None) -> bool:
 def explained(code: int | None, output: str) -> str:
     """Return the exit code with its meaning, and what the agent gave as the reason."""
     if code is None:
-        return "it gave no answer"
+        return "the agent gave no answer"
     meaning = f" ({_MEANINGS[code]})" if code in _MEANINGS else ""
     reason = reason_in(output)
     return f"exit code {code}{meaning}{': ' if reason else ''}{reason}"

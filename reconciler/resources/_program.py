@@ -40,7 +40,7 @@ class Program(ResourceType):
 
 def ended(exit_code: int | None) -> str:
     if exit_code is None:
-        return "ended in an unknown way"
+        return "ended with an unknown exit status"
     if exit_code < 0 and -exit_code not in set(signal.Signals):
         return f"was ended by signal {-exit_code}"
     if exit_code < 0:

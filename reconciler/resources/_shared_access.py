@@ -71,7 +71,9 @@ class SharedAccess:
             # Use the device node from now on, because the name may be a symlink whose target
             # changes later.
             if reserved and reserved != view.node:
-                raise HostError(f"{self.disk} was {reserved} a moment ago, and is {view.node} now")
+                raise HostError(
+                    f"{self.disk} was {reserved} a moment ago, but now points to {view.node}"
+                )
             claim = disks.claims().get(place.name)
             if claim is not None:
                 disks.claim(place.name, replace(claim, node=view.node))

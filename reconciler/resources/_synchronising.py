@@ -203,7 +203,7 @@ class Synchroniser:
                 tasks.create_task(self._follow_store())
                 tasks.create_task(self._follow_files(permit))
         except Exception:  # whatever it is, people must hear that publishing has ended
-            self._report("changes are not published any more: restart the agent")
+            self._report("file changes are no longer saved in the store: restart the agent")
             raise
         finally:
             self._end_watch()
@@ -234,7 +234,9 @@ class Synchroniser:
                     await self._wake.wait()
             owed = self._paid_until - clock.now() - BURST_BYTES / BYTES_PER_S
             if owed > MAX_RETRY_S:
-                self._report("the files change so much that publishing is slowed down")
+                self._report(
+                    "the files change so much that saving them in the store is rate-limited"
+                )
             await clock.sleep(max(owed, 0.0))
 
     async def _step(self, permit: Permit) -> tuple[str, bool]:

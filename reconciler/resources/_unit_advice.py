@@ -38,7 +38,9 @@ def _gap_text(gap: UnitGap) -> str:
             text = f"{unit} starts {other}, but does not stop it"
             return f"{text}; if that is the workload, add PartOf={unit}: systemctl edit {other}"
         case Gap.EMPTY:
-            return f"{unit} runs no process and starts no member; name the unit that does the work"
+            return (
+                f"{unit} runs no process and starts no other unit; name the unit that does the work"
+            )
         case Gap.UNWATCHED:
             text = f"{unit} stays active without a process, so its failure is not noticed"
             return f"{text}; name the unit that does the work, or add a monitor"
@@ -76,5 +78,5 @@ def refusal(unit: str, found: UnitObstacle, server: str) -> str:
             text = f"{unit} is started by {other}, also without the cluster"
             return f"{text}: systemctl disable --now {other}"
         case Obstacle.ENDS:
-            text = f"{unit} ends after its work (Type=oneshot), so it cannot be watched"
+            text = f"{unit} exits when its work is done (Type=oneshot), so it cannot be monitored"
             return f"{text}; use a job resource, or make it Type=exec: systemctl edit {unit}"

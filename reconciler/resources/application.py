@@ -35,7 +35,8 @@ from specs.program import DEFAULT_PATH, Command, ExitCodes
 from specs.scalars import Address, Duration, Port
 
 _BACKGROUND = (
-    ' (if it goes into the background, keep it in the foreground, as with nginx -g "daemon off;",'
+    " (if the program goes into the background, keep it in the foreground,"
+    ' as with nginx -g "daemon off;",'
     " or use mode: one-shot or type: service)"
 )
 
@@ -150,7 +151,7 @@ class Application(Program):
         "Condition that a resident program must meet before its start counts as successful.",
         default=None,
         example={"port": 8080},
-        default_text="executing the program is enough",
+        default_text="the program counts as started once it is executed",
     )
 
     @model_validator(mode="after")

@@ -254,7 +254,9 @@ class CifsShare(Daemon):
         accounts = ("smbpasswd", "-c", f"{run}/smb.conf")
         if not is_new:
             permit.check()
-            await run_tool(host, "smbd does not reload", *control, "reload-config")
+            await run_tool(
+                host, "smbd could not reload its configuration", *control, "reload-config"
+            )
         for old in (key for key, text in before.items() if wanted.get(key) != text):
             kind, _, name = old.partition(" ")
             permit.check()
@@ -267,7 +269,7 @@ class CifsShare(Daemon):
                         "account_not_removed", resource=place.name, user=name, reason=reason
                     )
             elif not is_new:
-                await run_tool(host, f"{old} stays open", *control, "close-share", name)
+                await run_tool(host, f"{old} could not be closed", *control, "close-share", name)
         for name, source in self.users.items():
             password = read_secret(source)
             if "\n" in password:

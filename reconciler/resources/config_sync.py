@@ -72,7 +72,8 @@ class SyncedPath(Model):
         "Format of the files. A file that is not valid in this format is not published.",
         default=None,
         example="ini",
-        default_text="with `keys` by the file's suffix; else files are not checked",
+        default_text="with `keys`, the file's suffix selects the format; otherwise files are not "
+        "checked",
     )
 
     @field_validator("path")
@@ -87,7 +88,7 @@ class SyncedPath(Model):
     @classmethod
     def _relative(cls, patterns: tuple[str, ...]) -> tuple[str, ...]:
         if any(pattern.startswith(("/", "./")) for pattern in patterns):
-            raise ValueError("write patterns from inside the folder, such as conf.d/local.conf")
+            raise ValueError("write patterns relative to the folder, such as conf.d/local.conf")
         return tuple(pattern.rstrip("/") for pattern in patterns)
 
     @model_validator(mode="after")

@@ -236,7 +236,9 @@ class HybridDisk(MirroredDisk):
         if self.standby_of is None:
             found = await self._serving().observe(place)
             if found.state is ResourceState.INACTIVE and await self._holds(place, claim):
-                return Observation(ResourceState.PARTIAL, "it holds its disk", claim.epoch)
+                return Observation(
+                    ResourceState.PARTIAL, "this server holds the shared disk", claim.epoch
+                )
         elif self._is_served_here(place):
             # The primary role already includes everything that the secondary role does.
             return Observation(ACTIVE, "this server is the primary", claim.epoch)

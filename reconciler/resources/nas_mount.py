@@ -42,9 +42,9 @@ _SOURCES = {
 _REFUSED_OPTIONS = {
     **dict.fromkeys(
         ("pass", "pass2", "passwd", "password", "password2"),
-        "it would be readable in the spec: use `password`",
+        "the password would be readable in the spec: use `password`",
     ),
-    "bg": "the mount could appear after the group has left",
+    "bg": "the mount could complete after the group has left the server",
     **dict.fromkeys(("remount", "bind", "rbind", "move"), "it mounts nothing new"),
 }
 

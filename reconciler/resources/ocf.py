@@ -95,7 +95,7 @@ These are agents whose state may be on shared storage or in a remote service, an
 agents.
 """
 
-_ADVISED = "by the agent's metadata"
+_ADVISED = "taken from the agent's metadata"
 _RELOADS = ("reload-agent", "reload")
 """The names of the OCF action that applies changed parameters, newer name first."""
 
@@ -658,7 +658,7 @@ class Ocf(ResourceType):
             refused = is_refusal(view.exit_code) and is_refusal(said.exit_code)
             if said.exit_code != SUCCESS and not refused:
                 told = explained(said.exit_code, said.output) if said.exit_code else said.reason
-                raise ResourceError(f"its agent could not stop it: {told}")
+                raise ResourceError(f"the OCF agent could not stop the resource: {told}")
             while is_running(await self._ask(place)):
                 # The stop timeout limits this wait.
                 await place.clock.sleep(RECHECK_S)

@@ -295,13 +295,15 @@ class PrintSpool(Daemon):
         if not devices:
             return Sample(False, f"cupsd lists no printer: {final_line(output)}")
         if wrong := [printer.name for printer in self.printers if not _has(devices, printer)]:
-            return Sample(False, f"removed, or given another device: {', '.join(wrong)}")
+            return Sample(
+                False, f"printers that were removed or given another device: {', '.join(wrong)}"
+            )
         if not await host.network.accepts(self.listen[0], self.port, timeout_s):
             return Sample(False, f"cupsd accepts no connection on {self.listen[0]}")
         resting = re.findall(r"^(?:printer )?(\S+) (?:disabled|not accepting)", output, re.M)
         if resting:
             names = ", ".join(dict.fromkeys(resting))
-            return Sample(True, f"paused, or refusing jobs: {names}", warning=True)
+            return Sample(True, f"printers that are paused or refuse jobs: {names}", warning=True)
         return Sample(True, f"cupsd serves on {self.listen[0]}")
 
 

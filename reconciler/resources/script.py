@@ -129,13 +129,13 @@ class Script(Program):
         "Script that stops the workload.",
         default=None,
         example={"file": "stop.sh"},
-        default_text="its processes are ended",
+        default_text="the workload's processes are terminated",
     )
     status: QuietScript | None = live_field(
         "Script that reports whether the workload runs. It must not change anything.",
         default=None,
         example={"file": "status.sh"},
-        default_text="it counts as running from its start to its stop",
+        default_text="the workload counts as running from its start to its stop",
     )
     mode: Literal["sync", "resident"] = resource_field(
         "Whether the start script exits (sync) or keeps running as the service (resident).",
@@ -157,13 +157,13 @@ class Script(Program):
         "Script that runs on the group's other servers after the group came online.",
         default=None,
         example={"file": "standby.sh"},
-        default_text="nothing runs there",
+        default_text="no script runs on the other servers",
     )
     standby_stop: QuietScript | None = live_field(
         "Script that runs on the group's other servers when the group stops.",
         default=None,
         example={"file": "standby.sh"},
-        default_text="nothing runs there",
+        default_text="no script runs on the other servers",
     )
     standby_timeout: Annotated[Duration, Field(ge=1, le=3600)] = live_field(
         "Timeout for a standby script, after which it is killed.", default=60.0, example="60s"
@@ -308,10 +308,13 @@ class Script(Program):
         found = await self._launch.check(place, gaps(self.start.text))
         keeps_running = self.stop is not None or self.mode == "resident"
         if self.standby_start is not None and (keeps_running or self.status):
-            advice = "move that to its own resource, and let status report only the active role"
+            advice = (
+                "move the standby workload to its own resource, "
+                "and let the status script report only the active role"
+            )
             found += undetected("it has standbyStart", advice)
         elif keeps_running and self.status is None and await self._footprint(place) == Footprint():
-            found += undetected("it has no status script", "add one")
+            found += undetected("it has no status script", "add a status script")
         return found + await place.look_for(
             Need(LackCode.DIRECTORY, self.cwd),
             *(self._needs_program(line, LackCode.INTERPRETER) for line in runs),

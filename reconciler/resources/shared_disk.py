@@ -137,7 +137,9 @@ class SharedDisk(MountedDisk):
         if (self.file is None) == (self.device is None):
             raise ValueError("give either device or file")
         if (self.mount_point is None) != (self.file_system == "none"):
-            raise ValueError("a file system needs a mountPoint, and `fileSystem: none` has none")
+            raise ValueError(
+                "a file system needs a mountPoint, and `fileSystem: none` must not have one"
+            )
         if self.file and self.file_system == "none":
             raise ValueError("a file can only be used with a file system")
         if self.file and self.reservation != "none":

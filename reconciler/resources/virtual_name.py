@@ -133,7 +133,8 @@ class VirtualName(Claimed):
         "is tried again until it succeeds.",
         default=None,
         example="continue",
-        default_text="continue with `addresses`, which a move does not change; else fail",
+        default_text="continue if `addresses` is set, since a move does not change them; "
+        "otherwise fail",
     )
     server_timeout: Annotated[Duration, Field(ge=0.1, le=60)] = live_field(
         "Timeout for one name server, after which the next one is tried.", default=2.0

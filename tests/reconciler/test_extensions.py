@@ -190,7 +190,7 @@ def test_a_fence_type_that_raises_has_no_device(install: Install, member: str) -
 async def test_a_device_that_stays_on_is_no_proof_within_all(install: Install) -> None:
     body = "return PowerOffReport(PowerState.ON, PowerState.ON, None, 0.0)"
     device = RegisteredPower(install(PDU, FENCE + DEVICE.replace("BODY", body)), None).device(LEVEL)
-    with pytest.raises(FenceError, match="not every device reports off"):
+    with pytest.raises(FenceError, match="not every fence device reports power off"):
         await AllDevices((("pdu", device),), 60.0).power_off(1.0)
 
 

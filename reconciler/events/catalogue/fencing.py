@@ -12,7 +12,8 @@ EVENTS: tuple[EventType, ...] = (
     info(
         "fence_executed",
         "server outcome detail duration_ms",
-        "The executing server has finished a fence attempt. The result is not stored yet.",
+        "The server that carries out the fence has finished a fence attempt. The result is not "
+        "stored yet.",
     ),
     warning(
         "fence_confirmed",
@@ -31,8 +32,9 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "fence_abandoned",
         "server executor attempt",
-        "The executing server did not report a result in time. Another attempt follows.",
-        "No action is needed if the executing server has also failed.",
+        "The server that carries out the fence did not report a result in time. Another attempt "
+        "follows.",
+        "No action is needed if the server that carried out the fence has also failed.",
     ),
     warning(
         "fence_confirmed_by_person",
@@ -74,8 +76,8 @@ EVENTS: tuple[EventType, ...] = (
         "fence_device_known",
         "server level device",
         "The fence device is verified to belong to this server: it reports the machine's GUID, "
-        "and reported power on while the machine was running. Its report of *off* now counts as "
-        "proof even before any command.",
+        "and reported power on while the machine was running. If it reports power off, that now "
+        "counts as proof even if no command was sent.",
     ),
     warning(
         "fence_device_unknown",
@@ -94,18 +96,20 @@ EVENTS: tuple[EventType, ...] = (
     info(
         "store_leader_moved",
         "to",
-        "The store's leadership was transferred to a server without groups, so that an owner's "
-        "crash needs no election.",
+        "The store's leadership was transferred to a server without groups, so that the crash of "
+        "a group's owner does not force a leader election.",
     ),
     info(
         "store_leader_replaced",
         "server to",
-        "Only from agents of 0.2.0: a silent store leader was replaced by an early election.",
+        "An unresponsive store leader was replaced by an early election. Only agents of version "
+        "0.2.0 emit this.",
     ),
     info(
         "store_election_not_early",
         "server error",
-        "Only from agents of 0.2.0: an early election of the store's leader was not possible.",
+        "An early election of the store's leader was not possible. Only agents of version 0.2.0 "
+        "emit this.",
     ),
     warning(
         "store_leader_kept",
@@ -113,8 +117,8 @@ EVENTS: tuple[EventType, ...] = (
         "The store's leadership could not be transferred, so a crash of the leader's server needs "
         "an election.",
         "Check in `clusterctl status` that every member of the store responds. Newer etcd "
-        "versions deny the transfer to agents; `clusterctl-enrolment` then makes it within a "
-        "minute.",
+        "versions deny the transfer to agents; `clusterctl-enrolment` then transfers the "
+        "leadership within a minute.",
     ),
     info(
         "server_powered_on",

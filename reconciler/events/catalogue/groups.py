@@ -19,7 +19,7 @@ EVENTS: tuple[EventType, ...] = (
     info(
         "group_online",
         "group epoch duration_ms",
-        "All wanted resources of the group run on its owner.",
+        "All resources of the group that should be running are running on its owner.",
     ),
     error(
         "failover_completed",

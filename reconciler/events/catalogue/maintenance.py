@@ -54,6 +54,6 @@ EVENTS: tuple[EventType, ...] = (
         "job_missed",
         "group resource ticks",
         "Scheduled runs of a job were skipped, because it was stopped, paused, or still running.",
-        "To have missed runs made up, increase `catchUp`.",
+        "To have a missed run started late, increase `catchUp`.",
     ),
 )

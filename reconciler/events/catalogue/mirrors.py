@@ -13,8 +13,8 @@ EVENTS: tuple[EventType, ...] = (
         "resource group server given_up generation who why",
         "An operator forced this server to become the mirror's primary, although it lacks "
         "acknowledged data that only the servers in `given_up` had.",
-        "When one of those servers returns, the two copies have diverged. Run `clusterctl mirror "
-        "discard` on the side whose data you do not want.",
+        "When a server with the missing data returns, the two copies of the mirror will have "
+        "diverged. Run `clusterctl mirror discard` on the side whose data you do not want.",
     ),
     info(
         "mirror_settled",
@@ -30,8 +30,8 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "mirror_lineage_lost",
         "resource disk",
-        "This server's disk was replaced, reset to a snapshot, or changed outside the mirror. It "
-        "is not served, and data on it is not overwritten.",
+        "This server's disk was replaced, reset to a snapshot, or changed outside the mirror. The "
+        "mirror does not use it, and data on it is not overwritten.",
         "Check `clusterctl mirror status`. To allow overwriting the disk, run `clusterctl mirror "
         "discard`.",
     ),

@@ -7,7 +7,8 @@ EVENTS: tuple[EventType, ...] = (
         "route_not_withdrawn",
         "resource reason",
         "A routed address is gone from this server, but its daemon did not confirm the withdrawal.",
-        "Check the routing daemon: routers may send clients here until its session ends.",
+        "Check the routing daemon: routers may send clients here until their session with the "
+        "daemon ends.",
     ),
     warning(
         "name_not_updated",
@@ -49,14 +50,15 @@ EVENTS: tuple[EventType, ...] = (
         "config_kept",
         "resource path",
         "A start kept a change that was made on this server while the group did not run here.",
-        "It is published for all servers. `clusterctl config diff` shows it, and "
+        "The change is copied to all servers. `clusterctl config diff` shows it, and "
         "`clusterctl config restore` undoes it.",
     ),
     warning(
         "config_conflict",
         "resource path",
         "A restore replaced local content that is in conflict, damaged or of unknown origin.",
-        "Repeat the change on the server that runs the group. `config_replaced` names the copy.",
+        "Repeat the change on the server that runs the group. `config_replaced` names the saved "
+        "copy of the replaced file.",
     ),
     warning(
         "config_not_published",

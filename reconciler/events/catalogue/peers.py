@@ -22,10 +22,14 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "heartbeat_path_lost",
         "peer path",
-        "A server is no longer heard on one path, but still on another.",
+        "A server's heartbeats no longer arrive on one path, but still arrive on another.",
         "Check the cables and switches of that path.",
     ),
-    info("heartbeat_path_restored", "peer path", "A server is heard on that path again."),
+    info(
+        "heartbeat_path_restored",
+        "peer path",
+        "A server's heartbeats arrive again on a path that had failed.",
+    ),
     warning(
         "server_challenged",
         "server",
@@ -36,14 +40,15 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "challenge_answer_failed",
         "error",
-        "This server could not write its answer to a challenge, and retries.",
+        "This server could not write its answer to a liveness check to the store, and retries.",
         "Check etcd. If the answer is not written in time, this server may be fenced.",
         retried=True,
     ),
     error(
         "server_not_in_specs",
         "name",
-        "The applied specs have no Server of this agent's name, so it sends no heartbeats.",
+        "The applied specs have no Server object with this agent's name, so the agent sends no "
+        "heartbeats.",
         "Apply a Server object with the name in the agent's configuration.",
     ),
 )

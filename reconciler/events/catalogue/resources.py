@@ -92,7 +92,8 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "stray_stopped",
         "group resource detail",
-        "An instance that the cluster did not start was stopped in favour of the owner's.",
+        "An instance that the cluster did not start was stopped so that only the instance on the "
+        "group's owner runs.",
         "Check whether it changed any data. Use `clusterctl move` to run a group elsewhere.",
     ),
     error(

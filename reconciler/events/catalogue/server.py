@@ -32,7 +32,8 @@ EVENTS: tuple[EventType, ...] = (
     error(
         "system_disk_unwritable",
         "reason",
-        "A system disk is full or read-only. Groups can leave this server, and prefer others.",
+        "A system disk is full or read-only. Groups can still move off this server, and other "
+        "servers are preferred for them.",
         "Free some space, or repair the disk.",
     ),
     info("system_disk_writable", "", "The system disks can be written again."),

@@ -75,7 +75,7 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "store_replaced",
         "",
-        "The endpoints now lead to a different store, so the agent restarts.",
+        "The configured etcd endpoints now belong to a different store, so the agent restarts.",
         "If the store was restored from a backup, run `clusterctl store restored`.",
     ),
     info("store_accepted", "generation", "This server has accepted a restored store."),

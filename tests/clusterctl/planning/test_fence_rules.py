@@ -109,7 +109,7 @@ def test_a_pill_for_another_server_is_refused(real: FakeCluster) -> None:
     status, errors = apply(real, server("n3", BMC.format(13), level))
     assert status == 2
     assert "servers.yaml:9:" in errors
-    assert "this level would end n2, not n3; write server: n3 [E0318]" in errors
+    assert "this fencing level would reset n2, not n3; write server: n3 [E0318]" in errors
 
 
 def test_what_cannot_tell_whose_power_it_switches_is_a_warning(real: FakeCluster) -> None:

@@ -52,7 +52,7 @@ async def test_on_cycle_and_status(fake: Fake) -> None:
     fake.state.write_text("off")
     await used.power_on()
     assert await used.status() is PowerState.ON
-    with pytest.raises(FenceError, match="would end together with this server"):
+    with pytest.raises(FenceError, match="would stop when this server powers off"):
         await used.power_cycle()
     assert [call.split()[0] for call in fake.calls() if "status" not in call] == ["on"]
 

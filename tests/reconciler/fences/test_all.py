@@ -166,7 +166,7 @@ def test_defaults_are_filled_in_and_its_time_is_that_of_the_slowest() -> None:
         ("{type: agent, program: fence_x, option: {}}", "11:", "did you mean 'options'"),
         ("{type: agnet}", "11:", "did you mean 'agent'"),
         ("{type: ipmi, address: 10.0.0.1, user: a}", "11:", "missing"),
-        ("{type: poison-pill, disk: /dev/a, server: n1}", "10:", "a level of its own"),
+        ("{type: poison-pill, disk: /dev/a, server: n1}", "10:", "a separate fencing level"),
     ],
 )
 def test_a_mistake_is_told_at_its_place(second: str, place: str, words: str) -> None:

@@ -57,7 +57,7 @@ def test_a_pill_is_for_the_server_that_it_is_written_in() -> None:
     assert pill.mistake("n2") is None
     assert pill.mistake("n3") == (
         "server",
-        "this level would end n2, not n3; write server: n3",
+        "this fencing level would reset n2, not n3; write server: n3",
     )
 
 

@@ -101,9 +101,9 @@ async def test_a_boot_that_is_not_to_be_ended_gets_no_pill(disk: Path, server: S
     """
     server.box.boot_id = "boot-2"
     server.visit()
-    with pytest.raises(FenceError, match="must not end"):
+    with pytest.raises(FenceError, match="not the boot that is being fenced"):
         await device(disk).power_off(later(), BOOTS)
-    with pytest.raises(FenceError, match="must not end"):
+    with pytest.raises(FenceError, match="not the boot that is being fenced"):
         await device(disk).power_off(later())
     assert pill(disk) is None
 

@@ -238,5 +238,5 @@ async def test_a_volume_that_is_not_there_is_not_looked_at() -> None:
     site = Site("m", "n1", MemoryHost(), Asked(Sample(True)), {"data": DIVIDED})
     with pytest.raises(ProbeUnavailable, match="data has no volume log"):
         await Disk.model_validate(COMMON | {"resource": "data", "volume": "log"}).sample(site)
-    with pytest.raises(ValueError, match="needs the resource"):
+    with pytest.raises(ValueError, match="only be set together with resource"):
         Disk.model_validate(COMMON | {"file": "/x", "volume": "log"})

@@ -106,7 +106,7 @@ FOUND = {"ended": "done", "different": [0, 1 << 20], "repair": False}
     ("verify", "repair", "asked", "words"),
     [
         (FOUND, "none", 0, "clusterctl mirror resync data --checksum"),
-        (FOUND, "checksum", 1, "2 different parts: what differs is copied again"),
+        (FOUND, "checksum", 1, "2 different parts: the differing blocks are copied again"),
         (FOUND | {"different": 1}, "checksum", 1, "1 different part:"),
         (FOUND | {"different": []}, "checksum", 0, "both sides are in sync"),
         (FOUND | {"ended": ""}, "checksum", 0, "both sides are in sync"),

@@ -161,7 +161,9 @@ def test_one_monitor_that_takes_too_long_is_no_failure() -> None:
 async def test_a_failed_stop_is_told_with_its_reason(driver: BoundDriver, host: MemoryHost) -> None:
     await driver.activate(permit())
     host.agents.answers["stop"] = said(1, "ocf-exit-reason:still mounted\n")
-    with pytest.raises(ResourceError, match=r"could not stop it: exit code 1 \(error\): still m"):
+    with pytest.raises(
+        ResourceError, match=r"could not stop the resource: exit code 1 \(error\): still m"
+    ):
         await driver.deactivate(1)
     assert (await driver.observe()).state is ResourceState.ACTIVE
 

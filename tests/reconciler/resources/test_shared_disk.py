@@ -56,7 +56,7 @@ def test_a_name_that_stays_is_accepted(name: str) -> None:
         ({"file": "/srv/a"}, "either device or file"),
         ({"device": None}, "either device or file"),
         ({"mountPoint": None}, "needs a mountPoint"),
-        ({"fileSystem": "none"}, "has none"),
+        ({"fileSystem": "none"}, "must not have one"),
         ({"mountPoint": "srv"}, "not an absolute path"),
         ({"mountPoint": "/srv/../etc"}, "not an absolute path"),
         ({"mountOptions": "a b"}, "without spaces"),
