@@ -108,7 +108,9 @@ def test_the_live_top_asks_a_server_that_joins(cluster: FakeCluster) -> None:
         async with asyncio.TaskGroup() as tasks:
             joined = tasks.create_task(agent(cluster, "n4"))
             tasks.create_task(screen.run())
-            await until(lambda: "n4: it answers 0 other" in cluster.capsys.readouterr().out)
+            await until(
+                lambda: "n4: the agent is busy with 0 other" in cluster.capsys.readouterr().out
+            )
             screen._pressed(b"q")
             joined.cancel()
 
