@@ -140,13 +140,14 @@ class TimingSpec(Model):
         default_text="4s; 30s for virtual; 0s for fast-lan, or if a timing below is set",
     )
     heartbeat_interval: Annotated[Duration, Field(ge=0.005, le=10)] | None = live_field(
-        "Time between two heartbeats on each path (H).",
+        "Time between two heartbeats on each heartbeat path.",
         default=None,
         example="50ms",
         default_text="from the profile",
     )
     heartbeat_misses: Annotated[int, Field(ge=2, le=100)] | None = live_field(
-        "Missed heartbeats on all paths after which a server is suspected (K).",
+        "Number of heartbeats that must be missed on all paths before a server is suspected of "
+        "having failed.",
         default=None,
         example=4,
         default_text="from the profile",
@@ -231,7 +232,10 @@ def _unique_names(networks: tuple[NetworkSpec, ...]) -> tuple[NetworkSpec, ...]:
 
 def _even(count: int) -> int:
     if count % 2:
-        raise ValueError(f"half of them are on each side, so use {count - 1} or {count + 1}")
+        raise ValueError(
+            "the number must be even, because half of the neighbours are on each side: use "
+            f"{count - 1} or {count + 1}"
+        )
     return count
 
 
@@ -239,14 +243,14 @@ class RebootLimitSpec(Model):
     """Limits how often monitors and groups may reboot or power off a server."""
 
     max: int = live_field(
-        "Maximum number of final actions on one server within `window`. Further ones are "
+        "Maximum number of final actions on one server within `window`. Further final actions are "
         "suppressed until `clusterctl clear server/NAME`.",
         default=3,
         ge=1,
         le=100,
     )
     window: Annotated[Duration, Field(ge=60)] = live_field(
-        "Time after which a final action no longer counts.", default=3600.0
+        "Time after which a final action no longer counts towards the limit.", default=3600.0
     )
 
 
@@ -265,8 +269,9 @@ class ClusterSpec(Model):
     )
     heartbeat_neighbours: Annotated[int, Field(ge=2, le=32), AfterValidator(_even)] | None = (
         live_field(
-            "For large clusters: while nothing changes, each server exchanges heartbeats with only "
-            "this many others, an even number. A failover then takes a few heartbeats longer.",
+            "For large clusters: while nothing changes, each server exchanges heartbeats with "
+            "only this many other servers. The number must be even. A failover then takes a "
+            "few heartbeats longer.",
             default=None,
             example=6,
             default_text="all servers",
@@ -288,7 +293,8 @@ class ClusterSpec(Model):
         example="wait",
     )
     startup_barrier: Annotated[Duration, Field(le=3600)] = live_field(
-        "At a cold start, wait at most this long for all servers before groups start.",
+        "At a cold start, the maximum time to wait for all servers to join before groups are "
+        "started.",
         default=60.0,
         example="60s",
     )

@@ -56,7 +56,7 @@ class Model(BaseModel):
 
 def _label_key(key: str) -> str:
     if not key or len(key) > 253 or key != key.strip() or not key.isprintable():
-        raise ValueError(f"{key[:60]!r} is not a label key: 1 to 253 printable characters")
+        raise ValueError(f"{key[:60]!r} is not a label key: expected 1 to 253 printable characters")
     return key
 
 

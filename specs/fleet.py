@@ -24,19 +24,19 @@ def _origin(text: str) -> str:
 class FleetCluster(Model):
     """Another cluster, which the console only reads."""
 
-    name: Name = live_field("The name of that cluster.", example="osaka")
+    name: Name = live_field("The name of the other cluster.", example="osaka")
     urls: tuple[Annotated[str, AfterValidator(_origin)], ...] = live_field(
-        "API URLs of its servers. List several; one of them must respond.",
+        "API URLs of the other cluster's servers. List several; at least one must respond.",
         example=["https://192.0.2.11:7443", "https://192.0.2.12:7443"],
         min_length=1,
         max_length=5,
     )
     token_from: SecretReference = live_field(
-        "Source of a token that has the role viewer in that cluster.",
+        "Source of a token that has the role viewer in the other cluster.",
         example={"file": "/etc/clusterctl/secrets/osaka"},
     )
     ca_file: Directory | None = live_field(
-        "The CA that signed the certificates of its servers, as PEM.",
+        "The CA that signed the certificates of the other cluster's servers, as PEM.",
         default=None,
         example="/etc/clusterctl/osaka-ca.crt",
         default_text="the system's CAs",

@@ -40,8 +40,8 @@ class FailoverSpec(Model):
         "Whether a failover may leave the owner's server group.", default="prefer-same"
     )
     max_failures: int = live_field(
-        "Failures of the group within `window` after which it is shown as failed, and `retry` "
-        "applies.",
+        "Number of failures of the group within `window` after which it is shown as failed, and "
+        "`retry` applies.",
         default=3,
         ge=1,
         le=100,
@@ -53,13 +53,16 @@ class FailoverSpec(Model):
         default="auto",
     )
     window: Annotated[Duration, Field(ge=1)] = live_field(
-        "Time after which a failure no longer counts.", default=3600.0
+        "Time after which a failure no longer counts towards `maxFailures`.", default=3600.0
     )
 
     @model_validator(mode="after")
     def _requires_ask_mode(self) -> Self:
         if self.mode != "ask" and (self.ask_for, self.then) != (_ASK_FOR_S, "auto"):
-            raise ValueError("askFor and then only work with `mode: ask`: add it, or remove them")
+            raise ValueError(
+                "the fields `askFor` and `then` only work with `mode: ask`: set that mode, or "
+                "remove the fields"
+            )
         return self
 
     @property
@@ -72,13 +75,14 @@ class RestartsSpec(Model):
     """Limits local restarts of a resource that has crashed."""
 
     max: int = live_field(
-        "Restarts on the same server within `window` before the group fails over.",
+        "Maximum number of restarts on the same server within `window` before the group "
+        "fails over.",
         default=3,
         ge=0,
         le=100,
     )
     window: Annotated[Duration, Field(ge=1)] = live_field(
-        "Time after which a restart no longer counts.", default=3600.0
+        "Time after which a restart no longer counts towards the limit.", default=3600.0
     )
 
 
@@ -102,7 +106,7 @@ class AfterSpec(OtherGroup):
     """Another group that must be online before this one starts."""
 
     timeout: Annotated[Duration, Field(ge=1)] = live_field(
-        "How long this group waits for the other one.", default=1800.0, example="5m"
+        "How long this group waits for the other group.", default=1800.0, example="5m"
     )
     then: Literal["start", "wait"] = live_field(
         "What happens after `timeout`. start: this group starts without the other one; wait: it "
@@ -115,7 +119,7 @@ class StopAfterSpec(OtherGroup):
     """Another group that must have stopped before this one stops."""
 
     timeout: Annotated[Duration, Field(ge=1)] = live_field(
-        "How long this group waits for the other one.", default=1800.0, example="5m"
+        "How long this group waits for the other group.", default=1800.0, example="5m"
     )
     then: Literal["stop", "keep"] = live_field(
         "What happens after `timeout`. stop: this group stops although the other one runs; keep: "
@@ -136,8 +140,8 @@ class GroupSpec(Model):
     """Where the group may run and what happens when it fails."""
 
     servers: NameList | None = group_field(
-        "Servers that may run the group, the preferred ones first. Exactly one of `servers` and "
-        "`serverGroups`, or neither for all servers by name.",
+        "Servers that may run the group, the preferred ones first. Set either `servers` or "
+        "`serverGroups`. If neither is set, all servers may run the group, in order of name.",
         default=None,
         min_length=1,
         example=["n1", "n2"],
@@ -185,8 +189,8 @@ class GroupSpec(Model):
         default_text="none",
     )
     stop_after: Annotated[tuple[StopAfterSpec, ...], AfterValidator(_named_once)] = live_field(
-        "Groups that must have stopped before an operator's `stop` stops this one. In a move or "
-        "drain it waits only for those that leave the same server.",
+        "Groups that must have stopped before an operator's `stop` stops this one. During a "
+        "move or drain, this group waits only for the listed groups that leave the same server.",
         default=(),
         example=[{"group": "web"}],
         default_text="none",

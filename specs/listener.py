@@ -21,7 +21,9 @@ class CertificateSpec(Model):
     file: Directory = live_field(
         "The certificate and its chain, as PEM.", example="/etc/ssl/cluster.crt"
     )
-    key_file: Directory = live_field("Its private key.", example="/etc/ssl/private/cluster.key")
+    key_file: Directory = live_field(
+        "The private key of the certificate.", example="/etc/ssl/private/cluster.key"
+    )
 
 
 class ListenerSpec(Model):
@@ -52,8 +54,8 @@ class ListenerSpec(Model):
         default_text="each server's own, signed by the cluster's CA",
     )
     urls: dict[Name, Origin] = live_field(
-        "URL under which browsers reach each server, if its certificate is for a name. If any "
-        "is given, logins and sessions are sent to these servers only.",
+        "URL under which browsers reach each server, if its certificate is issued for a host "
+        "name. If any URL is given, logins and sessions are sent to these servers only.",
         default_factory=dict,
         example={"n1": "https://n1.example.com:7480"},
         default_text="by its address",

@@ -51,11 +51,13 @@ class OidcSpec(Model):
         "Scopes to request in addition to openid.", default=("email",)
     )
     name_claim: str = live_field(
-        "Claim that names the user. Users must not be able to choose it; an email counts only if "
-        "the provider has verified it.",
+        "Claim that names the user. Users must not be able to choose its value. An email address "
+        "is accepted only if the provider has verified it.",
         default="email",
     )
-    groups_claim: str = live_field("Claim that `memberOf` is looked up in.", default="groups")
+    groups_claim: str = live_field(
+        "Claim that lists the user's groups, which are compared with `memberOf`.", default="groups"
+    )
     ca_file: Directory | None = live_field(
         "CA of the provider's certificate.",
         default=None,
@@ -67,8 +69,10 @@ class OidcSpec(Model):
 class RoleRule(Model):
     """A role for all members of a group of the system (PAM) or of the provider (OIDC)."""
 
-    member_of: str = live_field("The group of users.", example="ops", min_length=1)
-    role: Role = live_field("Their role.", example="operator")
+    member_of: str = live_field(
+        "The PAM or OIDC group whose members get the role.", example="ops", min_length=1
+    )
+    role: Role = live_field("The role that the members of the group get.", example="operator")
     groups: tuple[Name, ...] = live_field(
         "Groups of the cluster to which the role applies.",
         default=(),
@@ -95,8 +99,8 @@ class LoginSpec(Model):
         default=False,
     )
     client_ca_file: Directory | None = live_field(
-        "CA of client certificates, whose common name is the user. Use one of your own: the "
-        "members of the store trust whatever the cluster's CA has signed.",
+        "CA of client certificates, whose common name is the user. Use your own CA, because "
+        "the members of the store trust every certificate that the cluster's CA has signed.",
         default=None,
         example="/etc/ssl/people.crt",
     )

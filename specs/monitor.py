@@ -55,15 +55,15 @@ class RecoverySpec(Model):
         default_text="no such step",
     )
     scripts: int = monitor_field(
-        "How often the script runs before the target is restarted.", default=1, ge=1, le=100
+        "How many times the script runs before the target is restarted.", default=1, ge=1, le=100
     )
     script_timeout: Annotated[Duration, Field(ge=0.5, le=3600)] = monitor_field(
         "Timeout for the script. When it expires, the script and its child processes are killed.",
         default=30.0,
     )
     restarts: int = monitor_field(
-        "Restarts of the target in place before it fails over. They also count towards the "
-        "group's `restarts`; the limit that is reached first applies.",
+        "Number of restarts of the target on the same server before it fails over. They also count"
+        " towards the group's `restarts`; the limit that is reached first applies.",
         default=3,
         ge=0,
         le=100,
@@ -97,7 +97,9 @@ class MonitorSpec(Model, defer_build=False):  # `SerializeAsAny` does not build 
     first_failure_is_sure: ClassVar[bool] = False
     """Whether the first step of the recovery does not wait for `retry`."""
 
-    type: str = monitor_field("Type of the monitor; it decides the other fields.", example="http")
+    type: str = monitor_field(
+        "Type of the monitor; it determines which other fields are available.", example="http"
+    )
     target: Annotated[str, AfterValidator(_target)] = monitor_field(
         "What is recovered: group/NAME, resource/NAME (restarts it with what depends on it, fails "
         "its group over), all-groups (all that run on the server where the probe failed) or "
@@ -137,7 +139,7 @@ class MonitorSpec(Model, defer_build=False):  # `SerializeAsAny` does not build 
         default_text="the target",
     )
     servers: NameList | None = monitor_field(
-        "Servers that probe.",
+        "Servers on which the monitor runs its probes.",
         default=None,
         min_length=1,
         example=["n1", "n2"],
@@ -218,4 +220,6 @@ class Monitor(Document):
     KIND: ClassVar[str] = "Monitor"
 
     kind: Literal["Monitor"] = live_field("Monitor.", default="Monitor")
-    spec: SerializeAsAny[MonitorSpec] = monitor_field("Common fields and the type's own.")
+    spec: SerializeAsAny[MonitorSpec] = monitor_field(
+        "The fields that all types share, and the fields specific to this type."
+    )

@@ -45,7 +45,7 @@ class Route(Model):
     """Selects events. An event must meet every condition that is given."""
 
     severity: Literal["info", "warning", "error"] | None = live_field(
-        "The lowest severity.",
+        "Only events of at least this severity.",
         default=None,
         example="error",
         default_text="warning; info with `events`",
@@ -60,17 +60,18 @@ class Route(Model):
         "Only events about these servers.", default=(), example=["n1"], default_text="any"
     )
     events: tuple[str, ...] = live_field(
-        "Only events of these names; * stands for any text.",
+        "Only events with these names; * stands for any text.",
         default=(),
         max_length=100,
         example=["fence_*"],
         default_text="any",
     )
     except_events: tuple[str, ...] = live_field(
-        "No events of these names.", default=(), max_length=100, example=["monitor_delayed"]
+        "Exclude events with these names.", default=(), max_length=100, example=["monitor_delayed"]
     )
     days: tuple[Day, ...] = live_field(
-        "Only on these days. Hours that pass midnight belong to the day on which they begin.",
+        "Only on these days. A time range that crosses midnight belongs to the day on which "
+        "it begins.",
         default=(),
         example=["sat", "sun"],
         default_text="every day",
@@ -81,7 +82,7 @@ class Route(Model):
 
 
 class NotifierSpec(Model):
-    """Exactly one channel, and the events that go through it."""
+    """A notification channel (exactly one), and the events that are sent through it."""
 
     mail: MailChannel | None = live_field("Send mail.", default=None)
     webhook: WebhookChannel | None = live_field("Call a URL.", default=None)
@@ -92,7 +93,8 @@ class NotifierSpec(Model):
     )
     lamp: LampChannel | None = live_field("Switch a network warning lamp on.", default=None)
     identify: bool = live_field(
-        "Keep the chassis light of each dead or unhealthy server on, through its BMC.",
+        "Use the BMC to keep the chassis identification light on while a server is dead or "
+        "unhealthy.",
         default=False,
     )
     routes: tuple[Route, ...] = live_field(
@@ -111,7 +113,8 @@ class NotifierSpec(Model):
         "Time to wait for further events, so that they are sent in one notification.", default=0.3
     )
     group_interval: Annotated[Duration, Field(ge=1, le=3600)] = live_field(
-        "Minimum interval between notifications after a burst of five.", default=30.0
+        "Minimum interval between notifications once five have been sent in quick succession.",
+        default=30.0,
     )
     repeat_after: Annotated[Duration, Field(le=86400)] = live_field(
         "Time during which repeats of an event about the same object are suppressed, unless the "
@@ -136,7 +139,10 @@ class NotifierSpec(Model):
             found = " and ".join(given) or "none"
             raise ValueError(f"give exactly one of {', '.join(CHANNELS)}; found {found}")
         if self.identify and self.routes != (Route(),):
-            raise ValueError("identify follows the state of the servers, so it takes no routes")
+            raise ValueError(
+                "the channel `identify` reacts to server states instead of events, so it takes "
+                "no routes"
+            )
         return self
 
     @property
@@ -152,4 +158,6 @@ class Notifier(Document):
     KIND: ClassVar[str] = "Notifier"
 
     kind: Literal["Notifier"] = live_field("Notifier.", default="Notifier")
-    spec: NotifierSpec = live_field("Exactly one channel, and the events that go through it.")
+    spec: NotifierSpec = live_field(
+        "A notification channel (exactly one), and the events that are sent through it."
+    )

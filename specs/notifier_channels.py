@@ -38,7 +38,9 @@ def check_url(text: str) -> str:
 
 def _public_url(text: str) -> str:
     if "@" in urlsplit(check_url(text)).netloc:
-        raise ValueError("everybody who reads the specs would read this login: use urlFrom")
+        raise ValueError(
+            "everybody who reads the specs would see the credentials in this URL: use urlFrom"
+        )
     if (urlsplit(text).hostname or "").endswith(("hooks.slack.com", ".webhook.office.com")):
         raise ValueError("the URL of a chat's webhook is a secret: use urlFrom, and give format")
     return text
@@ -84,18 +86,23 @@ class TlsClient(Model):
 
 
 class MailChannel(TlsClient):
-    """Mail, handed to an SMTP server."""
+    """Sends notifications as mail through an SMTP server."""
 
     host: Host = live_field("The SMTP server.", example="mail.example.org")
     port: Port | None = live_field(
-        "Its port.", default=None, example=25, default_text="587, 465 or 25, by `tls`"
+        "The port of the SMTP server.",
+        default=None,
+        example=25,
+        default_text="587, 465 or 25, by `tls`",
     )
     tls: Literal["starttls", "implicit", "none"] = live_field(
         "How the connection is encrypted; none is for a relay on 127.0.0.1.", default="starttls"
     )
-    sender: Mailbox = live_field("The sender.", key="from", example="cluster@example.org")
+    sender: Mailbox = live_field(
+        "The sender's mail address.", key="from", example="cluster@example.org"
+    )
     to: tuple[Mailbox, ...] = live_field(
-        "The recipients.", min_length=1, max_length=50, example=["ops@example.org"]
+        "The recipients' mail addresses.", min_length=1, max_length=50, example=["ops@example.org"]
     )
     user: Line | None = live_field("Name to log in with.", default=None, example="cluster")
     password_from: SecretReference | None = live_field("Source of the password.", default=None)
@@ -112,13 +119,13 @@ class MailChannel(TlsClient):
 
 
 class WebhookChannel(TlsClient):
-    """JSON, sent to a URL."""
+    """Sends notifications as JSON to a URL."""
 
     format: Literal["json", "slack", "teams", "matrix"] = live_field(
         "Format of the request.", default="json"
     )
     url: Annotated[str, Field(max_length=2000), AfterValidator(_public_url)] | None = live_field(
-        "The URL; for matrix that of the homeserver.",
+        "The URL of the webhook. For the format matrix, this is the URL of the homeserver.",
         default=None,
         example="https://alerts.example.org/cluster",
     )
@@ -127,7 +134,7 @@ class WebhookChannel(TlsClient):
     )
     token_from: SecretReference | None = live_field("Source of a bearer token.", default=None)
     room: Line | None = live_field(
-        "Id of the room, for matrix.", default=None, example="!abc:example.org"
+        "ID of the Matrix room, for the format matrix.", default=None, example="!abc:example.org"
     )
 
     @model_validator(mode="after")
@@ -146,18 +153,23 @@ class WebhookChannel(TlsClient):
 
 
 class SnmpChannel(Model):
-    """Notifications of CLUSTERCTL-MIB: version 2c with a community, version 3 with a user."""
+    """Sends SNMP notifications (CLUSTERCTL-MIB), as v2c with a community or v3 with a user."""
 
-    host: Host = live_field("The receiver.", example="nms.example.org")
-    port: Port = live_field("Its UDP port.", default=162)
+    host: Host = live_field(
+        "The host that receives the SNMP notifications.", example="nms.example.org"
+    )
+    port: Port = live_field("The UDP port of the SNMP receiver.", default=162)
     community_from: SecretReference | None = live_field(
         "Source of the community, for version 2c, which is not encrypted.", default=None
     )
     inform: bool = live_field(
-        "Send informs, which the receiver confirms, instead of traps. Version 3 always does.",
+        "Send informs, which the receiver confirms, instead of traps. SNMP version 3 always "
+        "sends informs.",
         default=False,
     )
-    user: Line | None = live_field("The user, for version 3.", default=None, example="cluster")
+    user: Line | None = live_field(
+        "The user name for SNMP version 3.", default=None, example="cluster"
+    )
     password_from: SecretReference | None = live_field(
         "Source of the user's authentication passphrase (SHA-256).", default=None
     )
@@ -174,7 +186,7 @@ class SnmpChannel(Model):
 
 
 class SyslogChannel(TlsClient):
-    """Messages to the server's own log, or to a log host (RFC 5424)."""
+    """Sends syslog messages to the server's own log, or to a log host (RFC 5424)."""
 
     host: Host | None = live_field(
         "The log host.", default=None, example="logs.example.org", default_text="use `socket`"
@@ -183,17 +195,22 @@ class SyslogChannel(TlsClient):
         "Transport to the log host; tcp and udp are not encrypted.", default="tls"
     )
     port: Port | None = live_field(
-        "Its port.", default=None, example=514, default_text="6514 for tls, else 514"
+        "The port of the log host.",
+        default=None,
+        example=514,
+        default_text="6514 for tls, else 514",
     )
     cert_file: Directory | None = live_field(
         "File with a client certificate and its key, for a log host that asks for one.",
         default=None,
         example="/etc/clusterctl/secrets/syslog.pem",
     )
-    socket: Directory = live_field("The local socket, without `host`.", default="/dev/log")
+    socket: Directory = live_field(
+        "The local syslog socket, which is used if `host` is not set.", default="/dev/log"
+    )
     facility: Literal[
         "daemon", "local0", "local1", "local2", "local3", "local4", "local5", "local6", "local7"
-    ] = live_field("The facility.", default="daemon")
+    ] = live_field("The syslog facility.", default="daemon")
 
     @model_validator(mode="after")
     def _complete(self) -> Self:
@@ -209,9 +226,17 @@ class SyslogChannel(TlsClient):
 class LampChannel(Model):
     """A network warning lamp that takes commands by rsh. The defaults are for PATLITE's NH."""
 
-    host: Host = live_field("The lamp.", example="10.77.3.50")
-    port: Port = live_field("Its TCP port.", default=514)
+    host: Host = live_field("The host name or address of the warning lamp.", example="10.77.3.50")
+    port: Port = live_field("The TCP port of the warning lamp.", default=514)
     user: Line = live_field("The login name that the lamp accepts.", default="root")
-    error: Line = live_field("Command for an error: red, and the buzzer.", default="alert 199991")
-    warning: Line = live_field("Command for a warning: amber.", default="alert 919999")
-    clear: Line = live_field("Command of `clusterctl notify off`.", default="clear")
+    error: Line = live_field(
+        "Command sent to the lamp for an error. The default turns on the red light and the buzzer.",
+        default="alert 199991",
+    )
+    warning: Line = live_field(
+        "Command sent to the lamp for a warning. The default turns on the amber light.",
+        default="alert 919999",
+    )
+    clear: Line = live_field(
+        "Command that `clusterctl notify off` sends to the lamp.", default="clear"
+    )

@@ -106,7 +106,8 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
 
     group: Name = group_field("Group that the resource belongs to.", example="web")
     type: str = resource_field(
-        "Type of the resource; it decides the other fields.", example="floating-ip"
+        "Type of the resource; it determines which other fields are available.",
+        example="floating-ip",
     )
     depends_on: NameList | None = live_field(
         "Resources of the same group that must start first. This replaces the default order by "
@@ -291,9 +292,11 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
 
 
 class Resource(Document):
-    """One thing that a group starts and stops."""
+    """Something that a group starts and stops, such as a service, a disk or an IP address."""
 
     KIND: ClassVar[str] = "Resource"
 
     kind: Literal["Resource"] = live_field("Resource.", default="Resource")
-    spec: SerializeAsAny[ResourceSpec] = resource_field("Common fields and the type's own.")
+    spec: SerializeAsAny[ResourceSpec] = resource_field(
+        "The fields that all types share, and the fields specific to this type."
+    )

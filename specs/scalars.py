@@ -122,7 +122,7 @@ def parse_address(text: str) -> str:
     except ValueError:
         raise ValueError(f"{_shown(text)} is not an IPv4 or IPv6 address") from None
     if isinstance(address, ipaddress.IPv6Address) and address.scope_id:
-        raise ValueError(f"{_shown(text)}: leave the %interface out")
+        raise ValueError(f"{_shown(text)}: remove the %interface suffix")
     return str(address)
 
 

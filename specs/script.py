@@ -50,8 +50,8 @@ def decoded(data: bytes) -> str:
     """Return the script as text. Raises ValueError if it is not a script."""
     if len(data) > MAX_SCRIPT_BYTES:
         raise ValueError(
-            f"the script is larger than {format_size(MAX_SCRIPT_BYTES)}: install what is large on "
-            "the servers, and call it from a short script"
+            f"the script is larger than {format_size(MAX_SCRIPT_BYTES)}: install the large "
+            "program on the servers, and call it from a short script"
         )
     try:
         text = data.decode()
@@ -154,7 +154,7 @@ class Script(Model):
 
 
 class QuietScript(Script):
-    """A script that changes without a restart: the next run uses the new version."""
+    """A script that can be changed without a restart: the next run uses the new version."""
 
     text: str = _text_field("none")
 

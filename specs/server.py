@@ -74,9 +74,9 @@ class WatchdogSpec(Model):
     )
     timeout: Annotated[Duration, Field(ge=1, le=300), AfterValidator(_whole_seconds)] = live_field(
         "Time without feeding after which the watchdog resets the server (W), in whole seconds. "
-        "It is raised to `stallTolerance` + 1s, and its sum with `deadMan` must be less than "
-        "`sessionTTL`. If the device does not support such a short timeout, its shortest one is "
-        "used, and `apply` and `doctor` report it.",
+        "A smaller value is raised to `stallTolerance` + 1s, and its sum with `deadMan` must be "
+        "less than `sessionTTL`. If the device does not support such a short timeout, its shortest"
+        " one is used, and `apply` and `doctor` report it.",
         example="8s",
     )
     stall: Annotated[Duration, Field(ge=5, le=3600)] | None = live_field(
@@ -90,7 +90,7 @@ class WatchdogSpec(Model):
 
 
 class ServerSpec(Model):
-    """One machine."""
+    """The addresses, fence devices and watchdog of one server."""
 
     addresses: dict[Name, Address] = server_field(
         "The server's own address in each network of the Cluster.",
@@ -118,4 +118,4 @@ class Server(Document):
     KIND: ClassVar[str] = "Server"
 
     kind: Literal["Server"] = live_field("Server.", default="Server")
-    spec: ServerSpec = server_field("The machine.")
+    spec: ServerSpec = server_field("The settings of the server.")

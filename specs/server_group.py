@@ -23,7 +23,7 @@ NameList = Annotated[tuple[Name, ...], AfterValidator(listed_once)]
 
 
 class ServerGroupSpec(Model):
-    """Which servers."""
+    """The members of the server group."""
 
     servers: NameList = group_field(
         "Servers of the group, the preferred ones first.", min_length=1, example=["n1", "n2"]
@@ -36,4 +36,4 @@ class ServerGroup(Document):
     KIND: ClassVar[str] = "ServerGroup"
 
     kind: Literal["ServerGroup"] = live_field("ServerGroup.", default="ServerGroup")
-    spec: ServerGroupSpec = group_field("Which servers.")
+    spec: ServerGroupSpec = group_field("The members of the server group.")

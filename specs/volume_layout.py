@@ -56,11 +56,16 @@ def move(old: Sequence[Extent], new: Sequence[Extent]) -> Move | None:
     """
     for number, was in enumerate(old):
         if number >= len(new):
-            return Move(None, f"volume {was.name!r} has data and would be missing")
+            return Move(
+                None, f"volume {was.name!r} has data and would no longer exist after this change"
+            )
         now = new[number]
         # A disk without a list is one volume, whatever that is called in a list.
         if was.name and now.name and was.name != now.name:
-            return Move(number, f"volume {was.name!r} has data here: it cannot be moved or renamed")
+            return Move(
+                number,
+                f"volume {was.name!r} has data at this position: it cannot be moved or renamed",
+            )
         name = now.name or was.name
         label = f"volume {name!r}" if name else "the disk"
         if now.size < was.size:

@@ -74,7 +74,7 @@ def _judge(said: bytes, settings: Mapping[str, Any], timeout_s: float) -> Answer
         reason = f"did not finish within {timeout_s:g} s; all its processes were killed"
         return found(Result.TIMEOUT, reason, output)
     if word == "flood":
-        return bad(f"it wrote more than {FLOOD_LIMIT} bytes and was killed", output)
+        return bad(f"the command wrote more than {FLOOD_LIMIT} bytes and was killed", output)
     if word == "refused":
         return unknown(number)
     return unknown("the command's supervisor was killed")

@@ -80,7 +80,11 @@ def write(settings: Mapping[str, Any]) -> Answer:
         _each(size, len(found), compare, found)
     finally:
         os.close(descriptor)
-    how = "" if direct else " (no direct I/O there: what was read may come from memory)"
+    how = (
+        ""
+        if direct
+        else " (direct I/O is not supported, so the data may have been read from the cache)"
+    )
     return good(f"{size} bytes written and read{how}")
 
 
@@ -115,7 +119,7 @@ def read(settings: Mapping[str, Any]) -> Answer:
         _each(count, step, lambda at, view: os.preadv(descriptor, [view], first + at), buffer)
     finally:
         os.close(descriptor)
-    return good(f"{count} bytes read{'' if direct else ' (no direct I/O there)'}")
+    return good(f"{count} bytes read{'' if direct else ' (direct I/O is not supported)'}")
 
 
 def ready(settings: Mapping[str, Any]) -> Answer:

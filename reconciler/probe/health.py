@@ -77,7 +77,7 @@ def examine(settings: Settings) -> Answer:
         return bad(reason, output)
     # A new result is a new event, so a standing warning does not hide that of another check.
     warning = {"warning": bool(reason), "result": ",".join(failed)}
-    return {**good(reason or "nothing found", output), **warning}
+    return {**good(reason or "no problems found", output), **warning}
 
 
 def _directories(settings: Settings) -> list[str]:

@@ -116,7 +116,7 @@ async def _with_login(
     account.refused_at = time.monotonic()
     account.refusal = (
         f"{str(answer['reason'])[:380]}; the login is tried again when its password file is "
-        "touched, or after loginRetry, doubled each time"
+        "touched, or after loginRetry, a delay that doubles after each refusal"
     )
     return found(Result.DENIED, account.refusal)
 

@@ -31,7 +31,7 @@ async def by_command(settings: Settings, timeout_s: float) -> Answer:
     Settings: product, names (the components that must run), run (the settings of a command).
     """
     if settings.get("anonymous"):
-        return found(Result.DENIED, "the command cannot run without its login")
+        return found(Result.DENIED, "the command cannot run without its credentials")
     ran = await command.probe(
         {**settings["run"], "keep": KEPT_BYTES, "success": range(256)}, timeout_s
     )
@@ -41,7 +41,7 @@ async def by_command(settings: Settings, timeout_s: float) -> Answer:
     if not ran["healthy"]:
         return found(Result(str(ran.get("result", Result.BAD_ANSWER))), how, output)
     # Unrecognised output, for example from a missing Java, must not restart a running server.
-    unclear = (Result.MISCONFIGURED, f"{how}, and its output names no state")
+    unclear = (Result.MISCONFIGURED, f"{how}, and its output does not report a state")
     return found(*(_READERS[settings["product"]](output, settings["names"]) or unclear), output)
 
 
@@ -147,7 +147,9 @@ def _judge_weblogic(settings: Settings, reply: http.Reply) -> Answer:
         runtime = json.loads(reply.body)
         state, health = runtime["state"].upper(), runtime["healthState"]["state"].lower()
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
-        return found(Result.BAD_ANSWER, "the answer names no state", reply.body)
+        return found(
+            Result.BAD_ANSWER, "the response does not report the server's state", reply.body
+        )
     result = _STATES.get(state.lower(), Result.ERROR)
     if result is Result.OK or health == "failed":
         result = _WEBLOGIC_HEALTH.get(health, Result.DEGRADED)

@@ -83,7 +83,7 @@ async def in_turn(settings: Settings, probe: Callable[[], Awaitable[Answer]]) ->
         if not turn.done():
             reason = (
                 f"not probed: other monitors kept this service busy for {WAIT_S:g} s; "
-                "if that lasts, use fewer monitors or longer intervals"
+                "if this continues, use fewer monitors or longer intervals"
             )
             return found(Result.MISCONFIGURED, reason)
         monitor.served_at = turn.get_loop().time()

@@ -26,5 +26,7 @@ def _work(memory: int) -> Answer:
         with open(os.devnull, "wb") as file:
             file.write(b"\1" * memory)
     except (OSError, RuntimeError, MemoryError) as error:
-        return found(Result.ERROR, f"a new process cannot work: {error!r}")
-    return found(Result.OK, "a new process got a thread, memory and a file")
+        return found(Result.ERROR, f"a newly started test process failed: {error!r}")
+    return found(
+        Result.OK, "a new test process could start a thread, allocate memory and use a file"
+    )

@@ -114,7 +114,9 @@ class _Worker:
         self._writer.close()
         self._is_ready.set()
         self._retire()
-        crashed = found(Result.MISCONFIGURED, f"the process of the {self._client} driver ended")
+        crashed = found(
+            Result.MISCONFIGURED, f"the process of the {self._client} driver has exited"
+        )
         for number in self._awaited:
             self._deliver(number, crashed)
         self._loop.call_later(STOP_S, self._process.poll)

@@ -39,7 +39,10 @@ def converted(source: Source, types: TypeCatalogue) -> str:
         at = start + len(document.text)
     result = "".join(pieces) + text[at:]
     if changes := diff(before, load([replace(source, text=result.encode())], types)):
-        message = f"{changes[0].ref} would mean something else afterwards; convert it by hand"
+        message = (
+            f"{changes[0].ref} would have a different meaning after the conversion; convert "
+            "it by hand"
+        )
         raise SpecErrors(SpecProblem(source.name, 0, 0, "", message, "E0008"))
     return result
 

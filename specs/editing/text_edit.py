@@ -66,7 +66,9 @@ def with_value(text: str, path: Path, value: Any) -> str:
     except (YAMLError, LookupError):
         changed = ""
     if not _same(data_of(changed), new):
-        raise EditError("it cannot be changed alone in this text; does an alias (*) share it?")
+        raise EditError(
+            "this value cannot be changed without affecting others; does an alias (*) share it?"
+        )
     return changed
 
 

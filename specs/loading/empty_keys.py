@@ -31,7 +31,7 @@ def empty_keys(
         if field is None or not (whole in parsed.empty or _has_parts(field.annotation)):
             continue
         default = extra_of(field).get("default_text")
-        meant = f", which would mean: {default}" if default else ""
+        meant = f", which would select the default: {default}" if default else ""
         message = f"found nothing{meant}; write a value, or leave the key out"
         line, column = parsed.positions.key(whole)
         yield SpecProblem(name, line, column, path_text(whole), message, "E0104")

@@ -44,7 +44,10 @@ def decode(source: Source, warnings: list[SpecProblem] | None = None) -> str:
             advice = f"save it as UTF-8, not in an old code page, or use {_CONVERT}"
             raise SpecErrors(_not_utf8(source, document, advice))
     if warnings is not None:
-        advice = f"comments and annotations were read as Windows-1252; for another: {_CONVERT}"
+        advice = (
+            "comments and annotations were read as Windows-1252; for another code page, use: "
+            f"{_CONVERT}"
+        )
         guess = _not_utf8(source, Text(text, 1), advice)
         warnings.append(replace(guess, code="W0003", severity=Severity.WARNING))
     return text.translate(_WINDOWS_1252)

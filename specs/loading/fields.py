@@ -34,7 +34,7 @@ def _arguments(annotation: Any) -> tuple[Any, ...]:
 
 
 def models_in(annotation: Any) -> Iterator[type[BaseModel]]:
-    """Yield the model classes that a type annotation allows, ignoring lists and mappings."""
+    """Yield the model classes that a type annotation allows, also inside containers."""
     if isinstance(annotation, type) and issubclass(annotation, BaseModel):
         yield annotation
     for argument in _arguments(annotation):

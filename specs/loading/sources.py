@@ -131,7 +131,7 @@ def _why_left_out(path: Path) -> str:
             return ""
     except OSError as error:
         return f"left out: {(error.strerror or str(error)).lower()}"
-    return "left out, although it looks like a spec: let its name end with .yaml"
+    return "left out, although it looks like a spec: rename it to end with .yaml"
 
 
 def _raise(error: OSError) -> None:
@@ -141,7 +141,11 @@ def _raise(error: OSError) -> None:
 def _read(name: str, stdin: BinaryIO | None) -> Source:
     if name == "-":
         if stdin is None:
-            raise SpecErrors(SpecProblem("-", 0, 0, "", "no standard input here", "E0001"))
+            raise SpecErrors(
+                SpecProblem(
+                    "-", 0, 0, "", "standard input is not available for this command", "E0001"
+                )
+            )
         source = Source(STDIN_NAME, stdin.read(MAX_FILE_BYTES + 1))
     else:
         with Path(name).open("rb") as file:

@@ -194,7 +194,7 @@ def newer_form(text: str) -> str:
     if "\\ud" in text.lower():
         events = YAML(typ="safe", pure=True).parse(text)
         if any(_HALVES.search(getattr(event, "value", "")) for event in events):
-            return "a character that is escaped in two halves"
+            return "a character that is escaped as a UTF-16 surrogate pair"
     return ""
 
 
@@ -262,7 +262,9 @@ def _feed(builder: "_Builder", text: str) -> None:
         message = ", ".join(str(part) for part in (error.problem, error.context) if part)
         if "'\\t'" in str(error.problem) and error.problem_mark:
             builder.tab = error.problem_mark.index
-            message = "a tab: indent with spaces, and put a text that holds tabs in quotes"
+            message = (
+                "found a tab: indent with spaces, and put quotes around text that contains tabs"
+            )
         line, column = (mark.line, mark.column) if mark else (0, 0)
         if found := _FOREIGN.search("\n".join(text.split("\n")[: line + 1])):
             number = builder.line_offset + text.count("\n", 0, found.start()) + 1
@@ -272,7 +274,9 @@ def _feed(builder: "_Builder", text: str) -> None:
         builder.root = None
     except (YAMLError, RecursionError, *_LEAKED):
         line, column = builder.last
-        builder.fault(line, column, (), "not YAML: cannot be read from here on", "E0004")
+        builder.fault(
+            line, column, (), "not YAML: the text cannot be parsed from this position on", "E0004"
+        )
         builder.root = None
 
 
@@ -386,7 +390,9 @@ class _Builder:
 
     def alias(self, anchor: str, mark: tuple[int, int]) -> None:
         if anchor not in self.anchors:
-            self.stop(f"alias *{anchor[:40]} refers to nothing that ends before it", "E0007")
+            self.stop(
+                f"alias *{anchor[:40]} does not refer to a complete value defined earlier", "E0007"
+            )
             return
         if self.expects_key():
             self.stop("a key cannot be an alias", "E0008")
@@ -397,7 +403,7 @@ class _Builder:
             self.stop(f"nested deeper than {MAX_DEPTH} levels", "E0006")
             return
         if self.expanded > MAX_EXPANDED_CHARACTERS:
-            self.stop("aliases expand to too much", "E0007")
+            self.stop("aliases expand to too much data", "E0007")
             return
         self.put(data, mark, weight, None, depth)
 

@@ -49,7 +49,10 @@ def _servers(specs: SpecSet, networks: dict[str, NetworkSpec]) -> Iterator[SpecP
         given = server.spec.addresses
         for network in networks:
             if network not in given:
-                message = f"no address in network {network!r}: no heartbeats, no groups there"
+                message = (
+                    f"no address in network {network!r}: this server cannot send heartbeats or run "
+                    "groups on that network"
+                )
                 yield item.problem(("spec", "addresses"), message, "W0303", at="key")
         if not any(networks[network].heartbeat for network in given if network in networks):
             message = "no address in any network that carries heartbeats"
@@ -113,7 +116,7 @@ def _duplicates(specs: SpecSet) -> Iterator[SpecProblem]:
         place, _ = earlier.item.positions.value(earlier.path)
         where = f"{earlier.item.source}:{place}"
         yield use.item.problem(
-            use.path, f"{use.address} is already {earlier.what} ({where})", "E0301"
+            use.path, f"{use.address} is already used by {earlier.what} ({where})", "E0301"
         )
 
 

@@ -58,7 +58,7 @@ def errors_of(problems: list[SpecProblem]) -> list[SpecProblem]:
     """Return only the problems that must stop an apply, `MAX_PROBLEMS` at most."""
     errors = [problem for problem in problems if problem.severity is Severity.ERROR]
     if rest := errors[MAX_PROBLEMS:]:
-        message = f"{len(rest)} more problems from here on are not listed"
+        message = f"{len(rest)} more problems are not listed"
         errors[MAX_PROBLEMS:] = [replace(rest[0], path="", message=message, code="E0010")]
     return errors
 
@@ -120,7 +120,7 @@ def _fencing(specs: SpecSet) -> Iterator[SpecProblem]:
         if advice or server.spec.watchdog is None:
             item = specs.objects[ObjectRef("Server", name)]
             message = (
-                "without fencing levels no server can prove that this one is off, so its groups "
+                "without fencing levels no server can prove that this server is off, so its groups "
                 "stay blocked after a crash until an operator confirms it"
             )
             message = f"{message}; {advice}" if advice else message

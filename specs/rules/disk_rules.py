@@ -67,7 +67,7 @@ def _nested(specs: SpecSet) -> Iterator[SpecProblem]:
             message += (
                 f": list {other!r} in dependsOn, or use volumes of one mirror-disk"
                 if mine == theirs
-                else f" on {servers[0]}; unmounting that disk would take this one along"
+                else f" on {servers[0]}; unmounting that disk would also unmount this disk"
             )
             item = specs.objects[ObjectRef("Resource", name)]
             yield item.problem(use.path, message, "E0306")

@@ -49,8 +49,8 @@ def _server_groups(specs: SpecSet, item: LoadedObject, resource: Resource) -> It
             yield item.problem(path, message, CODE)
         if len(found.spec.servers) == 1:
             message = (
-                f"server group {name!r} has only one server: no other one can take over its side "
-                "of the mirror"
+                f"server group {name!r} has only one server: no other server can take over "
+                "its side of the mirror"
             )
             yield item.problem(path, message, "W0608")
         owner |= dict.fromkeys(found.spec.servers, name)
@@ -65,7 +65,9 @@ def _group(specs: SpecSet, item: LoadedObject, resource: Resource) -> Iterator[S
     there = specs.objects[ObjectRef("Group", resource.spec.group)]
     where = f" ({there.source}:{there.line})"
     text = f"serverGroups: [{', '.join(wanted)}]"
-    message = f"group {resource.spec.group!r}{where} must have exactly these: `{text}`"
+    message = (
+        f"group {resource.spec.group!r}{where} must list exactly these server groups: `{text}`"
+    )
     yield item.problem(("spec", "sides"), message, CODE, at="key")
 
 

@@ -33,5 +33,8 @@ def check_migrations(specs: SpecSet) -> Iterator[SpecProblem]:
         seen.append((name, port, servers))
         fixed = [r.metadata.name for r in specs.resources_of(group) if not r.spec.migrates]
         if fixed:
-            text = f"{name} is stopped for each move, because {', '.join(fixed)} can't move live"
+            text = (
+                f"{name} is stopped for each move, because {', '.join(fixed)} cannot be "
+                "live-migrated"
+            )
             yield item.problem(("spec", "migration"), text, "W0619", at="key")

@@ -26,7 +26,7 @@ def check_monitors(specs: SpecSet) -> Iterator[SpecProblem]:
         if spec.timeout > spec.interval * LONG_TIMEOUT:
             message = (
                 f"is more than {LONG_TIMEOUT} intervals of {format_duration(spec.interval)}: a "
-                "probe that hangs delays all later ones"
+                "probe that hangs delays all later probes"
             )
             yield item.problem(("spec", "timeout"), message, "W0606")
 
@@ -75,7 +75,7 @@ def _members(item: LoadedObject, spec: MonitorSpec, specs: SpecSet) -> Iterator[
             message = f"{name!r} itself combines monitors: list only monitors that probe"
             yield item.problem(path, message, "E0207")
         elif spec.servers and member.spec.servers and not {*spec.servers} & {*member.spec.servers}:
-            message = f"{name!r} probes on none of the servers of this monitor"
+            message = f"{name!r} does not run on any of the servers of this monitor"
             yield item.problem(path, message, "E0206")
 
 

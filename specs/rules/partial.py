@@ -52,7 +52,7 @@ def _reserved(specs: SpecSet) -> Iterator[SpecProblem]:
 def unchecked(specs: SpecSet) -> Iterator[str]:
     """Yield the checks that `check_partial` cannot make for this set."""
     if not specs.servers:
-        yield "names of servers (no Server was given)"
+        yield "references to servers (no Server was given)"
     if not any(ref.kind == "Cluster" for ref in specs.objects):
         yield "networks of addresses (no Cluster was given)"
 

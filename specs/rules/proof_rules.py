@@ -53,8 +53,8 @@ def _is_virtual(specs: SpecSet) -> bool:
 def can_promise(cluster: ClusterSpec, expiry: Expiry) -> bool:
     """Return whether self-fencing can provide the proof `expired` in this cluster.
 
-    It cannot with `heartbeatNeighbours`, because no server then receives the heartbeats of a
-    majority for long enough.
+    For example, it cannot with `heartbeatNeighbours`, because no server then receives the
+    heartbeats of a majority for long enough.
     """
     is_virtual = expiry is Expiry.HARDWARE_WATCHDOG and cluster.timing.profile == "virtual"
     return expiry is not Expiry.NEVER and not is_virtual and not cluster.heartbeat_neighbours
@@ -153,5 +153,8 @@ def _check_proof_expired(
         message = f"proof 'expired' needs a watchdog, but there is none on {', '.join(bare)}"
         yield item.problem(path, message, "E0502")
     elif bare:
-        message = f"no watchdog on {', '.join(bare)}: proof 'expired' will never come from there"
+        message = (
+            f"no watchdog on {', '.join(bare)}: proof 'expired' will never be available for a "
+            "failover from there"
+        )
         yield item.problem(path, message, "W0605")

@@ -11,7 +11,7 @@ from specs.rules.reference_rules import circles
 from specs.spec_set import LoadedObject, ObjectRef, SpecSet
 
 CIRCLES = {
-    "with": "follows itself",
+    "with": "is colocated with itself",
     "after": "starts after itself",
     "stopAfter": "stops after itself",
 }
@@ -65,8 +65,8 @@ def _two_leaders(
         if relations.bundle_of(other) != leader:
             first = named_leader(group, specs.groups)
             message = (
-                f"{first!r} and {other!r} may run on different servers; let one of them be `with` "
-                "the other"
+                f"{first!r} and {other!r} may run on different servers; name one of them in the "
+                "other's `with`"
             )
             path: Path = ("spec", "with", number, "group")
             yield _of(specs, name).problem(path, message, "E0208")
@@ -135,8 +135,8 @@ def _servers_in_common(
         common, before = common & own, [*before, name]
         if alone := [server for server in everywhere if server not in own]:
             message = (
-                f"{leader!r} may also run on {', '.join(alone)}, where {name!r} may not: it cannot "
-                "follow there"
+                f"{leader!r} may also run on {', '.join(alone)}, where {name!r} may not: the two "
+                "groups cannot run together there"
             )
             yield item.problem(path, message, "W0618")
 

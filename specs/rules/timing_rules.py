@@ -92,7 +92,8 @@ def _session_rules(t: Timing) -> Iterator[_Rule]:
     yield _Rule(
         ("sessionTTL", "sessionRenewal"),
         t.session_ttl < _renewal_need(t) - _ROUNDING,
-        f"does not hold: {_renewal_sum(t)}; a busy store would end healthy sessions",
+        f"does not hold: {_renewal_sum(t)}; a busy store would make the sessions of healthy "
+        "servers expire",
     )
     usable = t.session_ttl * (1 - CLOCK_DRIFT)
     latest = (usable - RESET_S) / (1 + CLOCK_DRIFT)

@@ -71,7 +71,7 @@ def test_the_schema_of_resources_holds_every_type() -> None:
 def test_a_field_is_explained_with_all_its_facts() -> None:
     assert explain("group.spec.failover.window", TYPES) == (
         "Group.spec.failover.window\n\n"
-        "Time after which a failure no longer counts.\n\n"
+        "Time after which a failure no longer counts towards `maxFailures`.\n\n"
         "  type      duration (such as 30s)\n"
         "  required  no\n"
         "  default   1h\n"

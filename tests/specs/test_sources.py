@@ -30,7 +30,7 @@ def test_a_file_given_twice_is_read_once(tmp_path: Path) -> None:
 def test_a_dash_is_standard_input() -> None:
     (source,) = read_sources(["-"], io.BytesIO(b"text"))
     assert (source.name, source.text) == ("<stdin>", b"text")
-    with pytest.raises(SpecErrors, match="no standard input"):
+    with pytest.raises(SpecErrors, match="standard input is not available"):
         read_sources(["-"], None)
 
 

@@ -59,9 +59,13 @@ OLD = [("data", 10 * MIB), ("wal", 2 * MIB)]
 @pytest.mark.parametrize(
     ("new", "number", "text"),
     [
-        ([("wal", 2 * MIB), ("data", 10 * MIB)], 0, "'data' has data here"),
-        ([("data", 10 * MIB)], None, "'wal' has data and would be missing"),
-        ([("data", 10 * MIB), ("new", 2 * MIB), ("wal", 2 * MIB)], 1, "'wal' has data here"),
+        ([("wal", 2 * MIB), ("data", 10 * MIB)], 0, "'data' has data at this position"),
+        ([("data", 10 * MIB)], None, "'wal' has data and would no longer exist"),
+        (
+            [("data", 10 * MIB), ("new", 2 * MIB), ("wal", 2 * MIB)],
+            1,
+            "'wal' has data at this position",
+        ),
         ([("data", 11 * MIB), ("wal", 2 * MIB)], 0, "'data' cannot grow: 'wal' follows it"),
         ([("data", 9 * MIB), ("wal", 2 * MIB)], 0, "'data' has 10485760 bytes and cannot shrink"),
         ([("data", 10 * MIB), ("wal", MIB)], 1, "'wal' has 2097152 bytes and cannot shrink"),

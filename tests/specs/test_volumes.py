@@ -109,7 +109,8 @@ def test_below_the_mount_of_another_resource_there_must_be_an_order() -> None:
     )
     assert problems(disk, ordered) == []
     elsewhere = divided(name="inner", group="db", mountPoint="/srv/b/inner", size="16MiB", port=1)
-    assert "on n1; unmounting that disk would take this one along" in only(disk, elsewhere).message
+    expected = "on n1; unmounting that disk would also unmount this disk"
+    assert expected in only(disk, elsewhere).message
 
 
 def test_what_runs_before_what_it_needs_is_an_order_too() -> None:

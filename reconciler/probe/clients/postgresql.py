@@ -85,7 +85,7 @@ class Postgresql(PostgresqlDialect):
             fields = reply[5:].decode(errors="replace").split("\0")
             raise DatabaseError({field[:1]: field[1:] for field in fields})
         if reply[:1] != b"R":
-            raise ValueError("no request for a password")
+            raise ValueError("the server did not ask for a password")
 
     def run(self, statement: str) -> Rows:
         return self.connection.run(self.limits() + statement) or []
@@ -93,7 +93,10 @@ class Postgresql(PostgresqlDialect):
     def lag_s(self) -> float:
         ((lag, is_hidden),) = self.run(_LAG)
         if is_hidden:
-            reason = f"the lag is hidden; next: GRANT pg_monitor TO {self.settings['user']}"
+            reason = (
+                "the monitor's account may not read the replication lag; next: GRANT pg_monitor TO "
+                f"{self.settings['user']}"
+            )
             raise Finding(Result.MISCONFIGURED, reason)
         if lag is None:
             raise Finding(Result.LAGGING, "this replica receives nothing from its primary")

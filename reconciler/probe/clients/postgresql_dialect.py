@@ -58,7 +58,10 @@ class PostgresqlDialect(Database, ABC):
         ((is_publishable, _, is_subscribed),) = self.run(_TABLE.format(table=table)) or [(0, 0, 0)]
         # A subscription stops when the publisher sends a row that is already here.
         if is_subscribed or (is_publishable and not self._make_unlogged(table)):
-            reason = f"committed without writing to {table}, which could be replicated"
+            reason = (
+                f"committed without writing to {table}, because a write to that table could be "
+                "replicated"
+            )
             self._flush_wal()
         else:
             reason = super().write(table, row)
@@ -88,8 +91,8 @@ class PostgresqlDialect(Database, ABC):
         if publication:
             raise Finding(
                 Result.DEGRADED,
-                f"{table} was in publication {publication} until now; next, on a subscriber that "
-                f"has stopped for lack of it: CREATE TABLE {table} ({COLUMNS})",
+                f"{table} was in publication {publication} until now; next, on a subscriber "
+                f"that has stopped because it lacks the table: CREATE TABLE {table} ({COLUMNS})",
             )
         return True
 

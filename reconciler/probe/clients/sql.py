@@ -225,7 +225,7 @@ def _examine(database: Database) -> str:
         database.greet()
         return "the server answers"
     database.connect()
-    attempt.stage = "asking for the state"
+    attempt.stage = "querying the database state"
     database = database.specialised()
     is_read_only, table, reason = database.is_read_only(), settings["table"], "connected"
     if settings["level"] == "write":
@@ -238,7 +238,7 @@ def _examine(database: Database) -> str:
         attempt.stage = f"reading {table}"
         reason = database.read(table)
     if limit_s := settings.get("max_lag"):
-        attempt.stage = "asking for the replication lag"
+        attempt.stage = "querying the replication lag"
         if (lag_s := _lag_s(database)) > limit_s:
             reason = f"replication is {lag_s:.0f} s behind; maxLag is {limit_s:g} s"
             raise Finding(Result.LAGGING, reason)

@@ -24,7 +24,9 @@ async def check(server: Connection, settings: Settings) -> str:
         server.send(b"nINSTREAM\n" + len(TEST_FILE).to_bytes(4) + TEST_FILE + bytes(4))
         verdict = await _reply(server)
         if not verdict.endswith("FOUND"):
-            raise Finding(_result_of(verdict), f"the test file was not recognised: {verdict}")
+            raise Finding(
+                _result_of(verdict), f"the EICAR test file was not detected as a virus: {verdict}"
+            )
     if settings["max_age"] and version.count("/") == 2:
         built = version.rpartition("/")[2]
         if time.time() - time.mktime(time.strptime(built)) > settings["max_age"]:

@@ -19,7 +19,7 @@ async def check(server: Connection, settings: Settings) -> str:
     reply = await server.exactly(int.from_bytes(await server.exactly(4)) & ~_LAST_FRAGMENT)
     answered, kind, rejected, _, verifier = struct.unpack_from("!5I", reply)
     if (answered, kind) != (number, _REPLY):
-        raise ValueError("no reply to the call")
+        raise ValueError("the server's message is not a reply to the RPC call")
     if rejected:
         raise Finding(Result.DENIED, "the server rejects calls without credentials")
     (status,) = struct.unpack_from("!I", reply, 20 + (verifier + 3) // 4 * 4)

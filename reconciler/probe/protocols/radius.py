@@ -35,8 +35,8 @@ async def check(settings: Settings, timeout_s: float) -> Answer:
         return found(Result.TIMEOUT, f"no answer from {peer}")
     if reply is None:
         reason = (
-            f"{peer} has never answered: check the secret, that this server is among its clients, "
-            "and that it takes Status-Server if no user is set"
+            f"{peer} has never answered: check the secret, that this server is one of its RADIUS "
+            "clients, and that it accepts Status-Server if no user is set"
         )
         return found(Result.MISCONFIGURED, reason)
     if len(reply) < 20 or reply[1] != request[1]:
@@ -81,7 +81,9 @@ def _request(settings: Settings, secret: bytes) -> bytes:
             for key in ("user", "password")
         )
         if len(password) > PASSWORD_LIMIT or len(user) > USER_LIMIT:
-            reason = f"RADIUS takes {USER_LIMIT} bytes of user and {PASSWORD_LIMIT} of password"
+            reason = (
+                f"RADIUS allows at most {USER_LIMIT} bytes of user and {PASSWORD_LIMIT} of password"
+            )
             raise Finding(Result.MISCONFIGURED, reason)
         attributes |= {_USER: user, _PASSWORD: _hidden(password, secret, nonce)}
     attributes[_MESSAGE_AUTHENTICATOR] = bytes(16)

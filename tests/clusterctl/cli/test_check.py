@@ -13,7 +13,7 @@ def test_files_of_one_service_are_checked_without_a_store(cluster: FakeCluster) 
     for words in (["check"], ["validate"], ["apply", "--dry-run=client", "-f"]):
         result = cluster.run(*words, path)
         assert (result.code, result.out) == (0, "3 objects, no errors\n")
-        assert "not checked: names of servers" in result.err
+        assert "not checked: references to servers" in result.err
     assert cluster.run("check", "--strict", path, cluster.file("c.yaml", PARTS[0])).code == 0
     assert cluster.run("check", "--strict", cluster.file("g.yaml", PARTS[4])).code == 1
     group, address, _ = json.loads(cluster.run("check", path, "-o", "json").out)["objects"]

@@ -33,7 +33,7 @@ def test_a_volume_with_data_stays_where_it_is(applied: FakeCluster) -> None:
         result = applied.run(command, "-f", applied.file("data.yaml", turned))
         assert result.code == 2
         assert "data.yaml:9:" in result.err
-        assert "'data' has data here" in result.err
+        assert "'data' has data at this position" in result.err
         assert "[E0315]" in result.err
 
 
@@ -42,7 +42,7 @@ def test_a_rollback_takes_no_volume_away(applied: FakeCluster) -> None:
     assert applied.run("apply", "-f", applied.file("data.yaml", MORE)).code == 0
     result = applied.run("rollback", "--to", "2")
     assert result.code == 2, before
-    assert "volume 'more' has data and would be missing" in result.err
+    assert "volume 'more' has data and would no longer exist" in result.err
 
 
 def test_a_larger_last_volume_disturbs_nothing(applied: FakeCluster) -> None:

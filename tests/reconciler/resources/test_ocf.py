@@ -337,7 +337,7 @@ spec: {group: web, type: floating-ip, address: 10.77.2.110/24}
     specs = load([Source("test.yaml", (floating + twice).encode())], REGISTRY)
     (found,) = (problem for problem in check(specs) if problem.code == "E0301")
     assert (found.path, found.line) == ("spec.parameters.ip", 15)
-    assert found.message.startswith("10.77.2.110 is already resource 'front'")
+    assert found.message.startswith("10.77.2.110 is already used by resource 'front'")
 
 
 async def test_what_was_started_by_hand_since_its_last_monitor_is_not_restarted(
