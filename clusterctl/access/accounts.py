@@ -157,7 +157,7 @@ async def hash_of(vault: Vault, name: str, user: StoredAccount | None) -> str:
     except Denied:
         if not await vault.is_protected():
             return ""
-        text = "this server has no administrator's key to check passwords; log in on another one"
+        text = "this server has no administrator's key to check passwords; log in on another server"
         raise NotLoggedIn(text) from None
     return found.secret_hash if found and user and found.nonce == user.nonce else ""
 

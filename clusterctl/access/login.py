@@ -113,7 +113,7 @@ async def _ask_pam(pam: PamSpec, name: str, password: str) -> list[str] | None:
         answer, _ = await asyncio.wait_for(process.communicate(question), PAM_S)
         groups: list[str] | None = json.loads(answer)
     except (TimeoutError, ValueError):
-        text = f"PAM gives no answer; see /etc/pam.d/{pam.service} on this server"
+        text = f"PAM did not respond; see /etc/pam.d/{pam.service} on this server"
         raise Failure(text, ExitCode.UNREACHABLE) from None
     finally:
         with suppress(ProcessLookupError):

@@ -133,7 +133,9 @@ class Flow:
         listed = groups if isinstance(groups, list) else [groups]
         is_fresh = claims["iat"] - claims.get("auth_time", 0) < CONFIRMED_S
         subject = digest(spec.issuer, claims["sub"])
-        problem = f"the provider's token lacks the claim {spec.groups_claim}, so no role fits"
+        problem = (
+            f"the provider's token lacks the claim {spec.groups_claim}, so no role can be assigned"
+        )
         names = tuple(one for one in listed if isinstance(one, str))
         return Identity(name, subject, names, is_fresh, problem if groups is None else "")
 
@@ -150,7 +152,7 @@ class Flow:
                 place = f"{issuer.rstrip('/')}/.well-known/openid-configuration"
                 found = await _fetch(client, "GET", place)
                 if found["issuer"] != issuer:
-                    raise ValueError(f"it calls itself {found['issuer']}")
+                    raise ValueError(f"it reports its issuer as {found['issuer']}")
                 yield client, found
         except _BROKEN as error:
             text = f"the provider {issuer} cannot be used: {type(error).__name__} {error}"

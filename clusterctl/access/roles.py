@@ -70,7 +70,7 @@ class Caller:
             raise Forbidden(f"this needs the role {role}, and {self.name} is {self.role}")
         if not self.may(role, group):
             groups = ", ".join(self.groups)
-            raise Forbidden(f"this reaches beyond the groups of {self.name}: {groups}")
+            raise Forbidden(f"this affects objects outside the groups of {self.name}: {groups}")
 
 
 NOBODY = Caller("", Role.VIEWER, (), Method.NONE)

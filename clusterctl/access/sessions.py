@@ -110,7 +110,7 @@ class Sessions:
         session = session or await self._vault.get(key, Session, or_old=or_old)
         if session is None and self._here(key):
             await self._vault.write(Delete(key))  # raises the cause, if that is still there
-            raise NotLoggedIn("this session could not be stored, so it only reads; log in again")
+            raise NotLoggedIn("this session could not be stored, so it is read-only; log in again")
         if session is None or not (digest(cookie) in session.cookies or self._here(digest(cookie))):
             raise NotLoggedIn(_ENDED)
         session.require_address(client)

@@ -39,7 +39,7 @@ class Post(Model):
     @model_validator(mode="after")
     def _makes_sense(self) -> Self:
         if self.clear and self.monitor is None:
-            raise ValueError("name the monitor whose failure is cleared")
+            raise ValueError("specify the monitor whose failure should be cleared")
         if not self.clear and not self.message.strip():
             raise ValueError("give a message that says what happened")
         if self.monitor is not None and (self.group or self.severity not in (None, "error")):

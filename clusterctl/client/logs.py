@@ -64,7 +64,7 @@ class Answers:
         if batch.number == 0:  # a new agent begins with the last lines again
             lines = [line for line in lines if line.at_wall > self._newest.get(server, 0.0)]
         if last is not None and batch.number != last.number + 1:
-            self._notes[server] = "it answers again; lines may be missing"
+            self._notes[server] = "the server responds again; log lines may be missing"
         if batch.note:
             self._notes[server] = batch.note
         if lines:
@@ -147,7 +147,7 @@ class _Request:
                     try:
                         answer = LogBatch.from_bytes(item.value)
                     except ValidationError:
-                        answer = LogBatch(note="this version cannot read its answer")
+                        answer = LogBatch(note="this version cannot read the server's response")
                     answers.add(self._servers[key], answer)
 
 

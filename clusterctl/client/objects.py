@@ -101,7 +101,7 @@ def parse_selection(words: tuple[str, ...]) -> dict[str, frozenset[str]]:
     selects all objects of the kind.
     """
     if not words:
-        raise UsageError("name what to get, such as all, groups, servers or group/web")
+        raise UsageError("specify the objects to show, such as all, groups, servers or group/web")
     if words == ("all",):
         return {kind: frozenset() for kind in KINDS if kind != "Operation"}
     if "/" not in words[0]:

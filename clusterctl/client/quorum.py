@@ -19,7 +19,7 @@ class QuorumLost(Failure):
             text += f" (an answer from {', '.join(here)}; none from {', '.join(away)})"
             command = f"on {' or '.join(away)}: systemctl start clusterctl-etcd"
         text += (
-            ". Nothing starts or moves now. Groups with onStoreLoss: keep run on while their "
-            "server hears most of the others"
+            ". Nothing starts or moves now. Groups with onStoreLoss: keep continue to run while "
+            "their server receives heartbeats from most other servers"
         )
         super().__init__(text, ExitCode.UNREACHABLE, command)

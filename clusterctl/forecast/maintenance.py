@@ -51,7 +51,7 @@ def _of_servers(records: StoredRecords, paused: Snapshot, resumed: Snapshot) -> 
             continue
         fence, why = records.fences.get(server), doubt(server, records)
         if fence is not None and fence.power_on_due:
-            yield f"server/{server}: is switched on again after its fence"
+            yield f"server/{server}: is powered on again after being fenced"
         elif why and matters(resumed, server) and not server_view(server, records).heard_by:
             yield f"server/{server}: is fenced, because it {why}"
 
@@ -113,7 +113,7 @@ def _on_its_owner(snapshot: Snapshot, owned: Ownership, earlier: Specs) -> Itera
         for name in wanted(snapshot.specs.resources_of(owned.group), owned.stopped_resources):
             state = states.get(name, "inactive")
             if state == "unknown":
-                yield f"{name} cannot be seen now; it is started on {owned.owner} unless it runs"
+                yield f"{name} has an unknown state; it is started on {owned.owner} unless it runs"
             elif state != "active" and name in earlier.resources:
                 yield f"{name} is {state}, so it is started on {owned.owner}"
 

@@ -252,9 +252,9 @@ def _notes(model: Model, faults: Faults) -> Iterator[str]:
     for what, verb in verbs.items():
         names = sorted(name for kind, name in model.unmeasured if kind == what)
         if names and model.outages.keys() & model.serving():
-            yield f"never measured, so counted as no time: {verb} {', '.join(names)}"
+            yield f"never measured, so assumed to take no time: {verb} {', '.join(names)}"
     if faults.cuts and model.specs.monitors:
-        yield "monitors are not simulated; one that notices the cut may move a group"
+        yield "monitors are not simulated; a real monitor may detect the cut link and move a group"
     if faults.cuts:
         addresses = (
             a for group in sorted(model.serving()) for a in addresses_of(model.specs, group)
@@ -262,4 +262,4 @@ def _notes(model: Model, faults: Faults) -> Iterator[str]:
         if routed := [one for one in addresses if not network_of(model.specs, one)]:
             yield f"routes are not simulated; clients may lose {', '.join(routed)}"
     if model.wiring.off - faults.killed:
-        yield f"also off at the end: {', '.join(sorted(model.wiring.off - faults.killed))}"
+        yield f"servers that also end up off: {', '.join(sorted(model.wiring.off - faults.killed))}"

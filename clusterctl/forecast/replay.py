@@ -60,7 +60,7 @@ def choose(kept: Sequence[LogLine], wanted: str) -> LogLine:
         or [one for one, words in steps if ref in words]
     )
     if not found:
-        text = f"{wanted} is no file, and no server that answers has kept such a decision"
+        text = f"{wanted} is not a file, and no reachable server has a record of such a decision"
         raise Failure(text, ExitCode.USAGE, "clusterctl replay")
     return found[-1]
 
@@ -71,7 +71,7 @@ async def fetch_recording(connection: Connection, kept: LogLine) -> Recording:
     try:
         recording = Recording.model_validate(json.loads(unpack(answer.lines[0].text)))
     except (IndexError, ValueError):
-        why = answer.notes.get(kept.server, "it is gone or damaged")
+        why = answer.notes.get(kept.server, "the record is missing or damaged")
         text = f"{kept.server} cannot send decision {kept.source}: {why}"
         raise Failure(text, ExitCode.FAILED, "clusterctl replay") from None
     recording.specs = dict((await connection.repository.read(recording.revision)).objects)
@@ -88,7 +88,7 @@ class Replay:
     def of(cls, recording: Recording, found: SpecSet) -> "Replay":
         try:
             if (specs := specs_of(found, recording.revision)) is None:
-                raise ValueError("its specs have no Cluster")
+                raise ValueError("the recorded specs have no Cluster object")
             snapshot = load_inputs(recording.inputs, specs)
         except (TypeError, ValueError) as error:
             text = f"cannot read this decision of version {recording.version}: {error}"

@@ -90,7 +90,9 @@ def refuse_followed(ref: Ref, item: StoredObject, records: StoredRecords) -> Non
     """Raise `Failure` (4) if the object is managed by `clusterctl sync`."""
     status = records.sync_status
     if status is not None and item.source == status.source:
-        text = clean(f"{ref.short} follows {status.origin}: change it there, or override it")
+        text = clean(
+            f"{ref.short} follows {status.origin}: change it in that sync source, or override it"
+        )
         raise Failure(text, ExitCode.CONFLICT, override_command(ref.short))
 
 

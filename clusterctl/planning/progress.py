@@ -146,7 +146,7 @@ class Rollout:
         if effects[0].kind is ImpactKind.NOWHERE:
             text = effects[0].text
         elif result is not Result.DONE:
-            text += f": {'; '.join(view.reasons) or 'it has not acted on the change yet'}"
+            text += f": {'; '.join(view.reasons) or 'the agent has not acted on the change yet'}"
         outcome = Outcome(f"group/{group}", result, text)
         outage = next((one for one in effects if one.stops_on and one.starts_on), None)
         if outage is None or result is not Result.DONE:

@@ -113,7 +113,7 @@ class Branch:
 
     def _leads_out(self, name: Path) -> str:
         inside = Path(os.path.realpath(self._tree / name)).is_relative_to(self._tree)
-        return "" if inside else f"{name} is a link that leads out of the repository"
+        return "" if inside else f"{name} is a link that points outside the repository"
 
     async def descends(self, commit: Commit, ancestor: Commit) -> bool:
         return await descends(self._copy, commit, ancestor)

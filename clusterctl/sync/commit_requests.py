@@ -108,7 +108,9 @@ async def _answer(
             return None
         made = await repository.commit(request.edits, request.author, request.message, types)
     except ValidationError:
-        return CommitRequest(refusal="the syncer cannot read the request; is it older?")
+        return CommitRequest(
+            refusal="the syncer cannot read the request; it may be an older version"
+        )
     except (NotCommitted, GitError, SpecError, OSError, ValueError) as error:
         return CommitRequest(refusal=str(error)[:1000].encode(errors="replace").decode())
     return CommitRequest(commit=made)

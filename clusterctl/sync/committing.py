@@ -144,7 +144,7 @@ def _stage(path: Path, data: bytes, cleanup: ExitStack) -> Path:
 def _below(directory: Path, name: str) -> Path:
     path = Path(os.path.realpath(directory / name))
     if not path.is_relative_to(directory.resolve()):
-        raise NotCommitted(f"{name} leads out of the folder")
+        raise NotCommitted(f"{name} points outside the folder")
     return path
 
 
@@ -201,14 +201,14 @@ class _Folder:
             target = self._inside(script_path(name, script))
             is_own = item is not None and script in item.files
             if not is_own and target.exists() and target.read_bytes() != content.encode():
-                raise NotCommitted(f"the repository has another file {script} already")
+                raise NotCommitted(f"the repository contains a different file {script} already")
             target.parent.mkdir(parents=True, exist_ok=True)
             target.write_bytes(content.encode())
 
     def _inside(self, name: str) -> Path:
         path = Path(os.path.realpath(self._directory / name))
         if not path.is_relative_to(self._clone) or ".git" in path.relative_to(self._clone).parts:
-            raise NotCommitted(f"{name} leads out of the repository")
+            raise NotCommitted(f"{name} points outside the repository")
         return path
 
 

@@ -86,7 +86,9 @@ class Folder:
             look = f"git -C {self._quoted} status"
             raise Stalled(SyncState.UNREADABLE, str(error), next_command=look) from None
         except OSError as error:
-            text = f"{error.filename or self._path}: {error.strerror or 'reading takes too long'}"
+            text = (
+                f"{error.filename or self._path}: {error.strerror or 'reading the files timed out'}"
+            )
             look = f"ls -l {self._quoted}"
             raise Stalled(SyncState.UNREADABLE, text, next_command=look) from None
         return reading, times

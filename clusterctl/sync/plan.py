@@ -208,9 +208,9 @@ def _overwrites(now: Situation, proposal: Proposal, policy: Policy) -> Iterator[
         elif not policy.revert and _content(now.stored, ref) != _content(now.synced, ref):
             by_hand.append(change.ref)
     if foreign:
-        yield f"the files take over and change what another source applied: {_names(foreign)}"
+        yield f"the files would take over and change objects from another source: {_names(foreign)}"
     if by_hand:
-        yield f"the files undo what was changed by hand: {_names(by_hand)}"
+        yield f"the files would undo manual changes: {_names(by_hand)}"
 
 
 def _content(specs: StoredSet, ref: str) -> object:

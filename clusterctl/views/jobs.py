@@ -66,7 +66,8 @@ def job_notes(records: StoredRecords, wall: float) -> Iterator[tuple[str, str, s
 def _problem(job: JobRecord, run: JobRun | None, wall: float) -> str:
     if job.through_wall > wall + CLOCK_SKEW_S:
         text = (
-            f"a clock that ran ahead used up its schedule until {date_and_time(job.through_wall)}"
+            "a clock was ahead, so the job's scheduled runs are skipped until "
+            f"{date_and_time(job.through_wall)}"
         )
         return f"{text}; to reset the schedule, rename the job"
     if job.missed:

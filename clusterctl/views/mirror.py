@@ -218,7 +218,9 @@ def mirror_view(
     elif undecided:
         reasons, command = _choice(name, statuses)
         if record is not None:
-            reasons += (f"under this name, all data was last on {' and '.join(record.servers)}",)
+            reasons += (
+                f"a mirror of this name last had all its data on {' and '.join(record.servers)}",
+            )
     return MirrorView(
         name=name,
         group=group,

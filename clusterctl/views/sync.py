@@ -20,7 +20,7 @@ _VERBS = {
     SyncState.UNREADABLE: "cannot be read",
     SyncState.INVALID: "is refused",
     SyncState.REFUSED: "is refused",
-    SyncState.UNCONFIRMED: "needs a yes",
+    SyncState.UNCONFIRMED: "needs confirmation",
     SyncState.SUSPENDED: "is not applied while sync is suspended",
 }
 
@@ -81,7 +81,7 @@ def circumstances(records: StoredRecords, wall: float) -> Iterator[tuple[str, st
             yield "sync", text, f"on {other.host}: journalctl -u clusterctl-sync"
         elif other.origin != leader.origin and len({"", other.digest, leader.digest}) == 3:
             text = f"{other.origin} differs from {leader.origin}, and only the latter is applied"
-            yield "sync", text, "make both the same, or stop one of their syncers"
+            yield "sync", text, "make both sources identical, or stop one of the two syncers"
 
 
 def sync_json(records: StoredRecords, status: SyncStatus, wall: float) -> dict[str, Any]:

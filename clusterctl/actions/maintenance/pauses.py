@@ -105,7 +105,7 @@ async def confirmed_pause(connection: Connection, target: str, timeout_s: float)
     if pause_name(target) not in cluster.records.pauses:
         raise Failure("the pause has ended already", ExitCode.CONFLICT, "clusterctl events")
     if late := unconfirmed(cluster.records, target):
-        text = f"the pause is in force, but {', '.join(late)} may still finish what it had begun"
+        text = f"the pause is in force, but {', '.join(late)} may still finish running actions"
         raise Failure(text, ExitCode.TIMEOUT, "clusterctl status")
     return cluster
 

@@ -180,7 +180,7 @@ def _plan_of_shutdown(snapshot: Snapshot, procedure: Procedure) -> Iterator[str]
     here = [server for server in procedure.servers if server in snapshot.sessions]
     yield f"{'reboot' if procedure.reboot else 'power off'} {', '.join(here)}"
     if away := sorted(set(procedure.servers) - set(here)):
-        yield f"leave {', '.join(away)} as it is: no agent answers there"
+        yield f"leave {', '.join(away)} unchanged: its agent does not respond"
 
 
 def resumed(old: Procedure, records: StoredRecords, *, skip: bool = False) -> Procedure:

@@ -191,7 +191,10 @@ def _store_members(context: CheckContext) -> Iterator[Check]:
             text += f", election timeout {member.election_ms} ms"
             yield Check("store-member", name, Result.PASS, text)
         if len(member.addresses) < 2 <= len(context.specs.servers[name].spec.addresses):
-            text = "etcd has one address, so one switch can cut it off: join again with both"
+            text = (
+                "etcd has one address, so a switch failure can isolate it: join the server again "
+                "with both networks"
+            )
             yield Check("store-networks", name, Result.WARN, text)
         for listener, found in sorted(context.specs.listeners.items()):
             if found.spec.port in member.ports:
@@ -312,7 +315,8 @@ def _power_supplies(context: CheckContext) -> Iterator[Check]:
         dies = dies_with_its_fencing(context.specs, context.types, name)
         if dies and (advice := advice_without_fence(context.specs, context.records, name)):
             text = (
-                "only its own BMC can prove it off, and a power cut takes down both, so its groups "
+                "only this server's own BMC can confirm that it is off, and a power cut disables "
+                "the BMC too, so its groups "
                 f"would wait for an operator; {advice}"
             )
             explain = "clusterctl explain server.fencing"
@@ -390,7 +394,9 @@ def _against_round_trip(name: str, store_ms: float, timing: Timing) -> Check:
     A healthy server needs two round trips to the store to answer a challenge.
     """
     limit = timing.challenge_timeout * 1000
-    text = f"slowest quorum read {store_ms:g} ms; a challenge allows {limit:g} ms for two of them"
+    text = (
+        f"slowest quorum read {store_ms:g} ms; a challenge allows {limit:g} ms for two such reads"
+    )
     if 2 * store_ms >= limit:
         return Check("round-trip", name, Result.FAIL, f"{text}: choose a slower timing profile")
     return Check("round-trip", name, Result.WARN if 4 * store_ms > limit else Result.PASS, text)

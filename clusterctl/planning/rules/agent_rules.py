@@ -124,7 +124,9 @@ def _expected(parameter: AgentParameter, value: str) -> str:
 def _times(item: LoadedObject, spec: Ocf, metadata: AgentMetadata) -> Iterator[SpecProblem]:
     depths = sorted({each.depth for each in metadata.actions if each.name == "monitor"})
     if spec.monitor_depth and spec.monitor_depth not in depths:
-        text = f"the monitor of {spec.agent} has the depths {', '.join(map(str, depths))}"
+        text = (
+            f"the monitor of {spec.agent} supports the check depths {', '.join(map(str, depths))}"
+        )
         yield item.problem(("spec", "monitorDepth"), text, "E0105")
     given = (
         ("startTimeout", spec.start_timeout, "start", 0),

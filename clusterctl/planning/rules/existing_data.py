@@ -124,7 +124,10 @@ def _first_copy(change: Change, name: str, found: Mapping[str, ExistingData | No
     elif mirrored.get(target) == mirrored[source]:
         text = f"{target} is out of date and will be overwritten with the data of {source}"
     else:
-        text = f"{source} serves alone, and {target} is overwritten only after: {discard} {target}"
+        text = (
+            f"{source} runs without a secondary, and {target} is overwritten only after: "
+            f"{discard} {target}"
+        )
     return "; ".join((*shown, text))
 
 

@@ -133,7 +133,10 @@ def _unsafe_step(change: Change, former: _Former, name: str, kept: set[str]) -> 
     ):
         return ""  # a disk that the other mirror has given up
     if replaced:
-        return f"{former.name} would get another name and another disk: do one after the other"
+        return (
+            f"{former.name} would get both a new name and a new disk: "
+            "apply these two changes separately"
+        )
     silent = [side for side in former.record.servers if side not in change.records.sessions]
     if silent:
         return f"{former.name} cannot be renamed while {silent[0]}, which has its data, is offline"

@@ -16,7 +16,7 @@ def refuse_removals(change: Change) -> None:
         guard_removals(proposal, records, stopping=change.stop)
     except Failure as refusal:
         can_stop = stops and not change.stop and change.entrance is not Entrance.DELETE
-        hint = "\nwith --stop, what runs is stopped first" if can_stop else ""
+        hint = "\nwith --stop, running objects are stopped first" if can_stop else ""
         raise Failure(refusal.message + hint, refusal.code, refusal.next_command) from None
     # If a pause would refuse one of the stops, the other stops would be pointless.
     for ref in stops:

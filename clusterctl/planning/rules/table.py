@@ -30,13 +30,17 @@ SPEC_RULES: tuple[Rule[SpecCheck], ...] = (
     Rule(
         "consistency",
         lambda p: check(p.new) if p.new.objects else (),
-        exempt={Entrance.CHECK: "Its files may be a part of the specs, so it uses check_partial."},
+        exempt={
+            Entrance.CHECK: "The files may be only part of the specs, so it uses check_partial."
+        },
     ),
     Rule("volumes", lambda p: check_moves(p.old, p.new)),
     Rule(
         "settings",
         lambda p: check_written(p.new, p.texts),
-        warns_only={Entrance.ROLLBACK: "An older version accepted them, and they have run before."},
+        warns_only={
+            Entrance.ROLLBACK: "An older version accepted these specs, and they have run before."
+        },
     ),
     Rule("notifiers", lambda p: check_notifiers(p.new)),
 )

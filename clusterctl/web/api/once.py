@@ -140,7 +140,7 @@ def _earlier_result(receipt: Receipt, asked: str) -> str:
         raise Failure("this idempotency key was used for another request", ExitCode.CONFLICT)
     if not receipt.is_done:
         raise Failure(
-            "this request was begun before, and its outcome is not known; it is not repeated",
+            "this request was started before, and its outcome is unknown; it is not repeated",
             ExitCode.CONFLICT,
             "clusterctl fence test",
         )

@@ -102,7 +102,10 @@ def test_good_parameters_are_taken(servers: FakeCluster) -> None:
         ("  parameters: {directory: /s, port: x}", "expected a whole number, found 'x' [E0105]"),
         ("  parameters: {directory: /s, secure: no way}", "expected true or false, found 'no way'"),
         ("  parameters: {directory: /s, mode: wirte}", "one of read, write, did you mean 'write'?"),
-        ("  parameters: {directory: /s}\n  monitorDepth: 5", "has the depths 0, 10 [E0105]"),
+        (
+            "  parameters: {directory: /s}\n  monitorDepth: 5",
+            "supports the check depths 0, 10 [E0105]",
+        ),
     ],
 )
 def test_wrong_parameters_are_refused_at_their_line(

@@ -57,7 +57,7 @@ def test_a_rename_and_the_replacement_of_the_stale_disk_are_admitted(served: Fak
 def test_changes_that_would_strand_the_data_are_refused(served: FakeCluster) -> None:
     for text, reason in (
         (devices(DATA, n2="/dev/vg0/new"), f"only on {DEVICE} of n2"),
-        (devices(RENAMED, n1="/dev/vg0/new"), "do one after the other"),
+        (devices(RENAMED, n1="/dev/vg0/new"), "two changes separately"),
         (f"{DATA}  engine: drbd\n", "write engine: own"),
         (f"{RENAMED}  engine: drbd\n", "write engine: own"),
         (f"{DATA}  metadataFile: /var/meta\n", "keep its metadataFile"),

@@ -69,7 +69,7 @@ def test_the_files_of_another_cluster_are_refused(site: Site) -> None:
 def test_objects_of_another_source_are_changed_only_with_a_yes(site: Site) -> None:
     site.cluster.applied()
     site.save("cluster.yaml", SPECS.replace("[n1, n2]", "[n2, n1]"))
-    assert "another source applied: group/web" in site.sync().out
+    assert "objects from another source: group/web" in site.sync().out
     assert site.last.revision == 1
     assert site.sync("--yes").code == 0
     assert "confirmed by" in site.last.message
@@ -80,7 +80,7 @@ def test_a_rollback_is_undone_only_on_request(site: Site) -> None:
     site.save("shop.yaml", group("shop", 7))
     site.sync()
     assert site.cluster.run("rollback", "--to", "1").code == 0
-    assert "changed by hand: resource/shop-app" in site.sync().out
+    assert "undo manual changes: resource/shop-app" in site.sync().out
     assert site.last.revision == 3
     assert (site.sync("--revert").code, site.last.revision) == (0, 4)
 

@@ -69,7 +69,7 @@ def test_commits_without_specs_or_with_links_to_outside_are_refused(site: Site) 
     assert "no directory prod" in site.sync(*remote, "--path", "prod").out
     (site.folder / "link.yaml").symlink_to(site.cluster.file("outside.yaml", group("outside")))
     commit(site.folder)
-    assert "leads out of the repository" in site.sync(*remote).out
+    assert "points outside the repository" in site.sync(*remote).out
     git(site.folder, "rm", "-r", ".")
     commit(site.folder)
     assert (site.sync(*remote).code, site.last.revision) == (2, 1)

@@ -72,7 +72,7 @@ def _name_to_type(visit: Visit, action: Action) -> str:
 
 def _require_consent(visit: Visit, action: Action) -> None:
     if not (visit.text("agreed") and visit.text("key")):
-        raise Failure("look at the plan first; nothing was done", ExitCode.REFUSED)
+        raise Failure("review the plan first; nothing was done", ExitCode.REFUSED)
     if (name := _name_to_type(visit, action)) and visit.text("name").strip() != name:
         raise Failure(f"type {name} to confirm; nothing was done", ExitCode.REFUSED)
 

@@ -89,7 +89,7 @@ async def test_a_server_without_the_admin_key_names_another(world: World, tmp_pa
     world.quorum.fate = lambda _, key: Fate(error=Denied() if ".passwords/" in key else None)
     form = {"name": "ann", "password": PASSWORD}
     answer = await (await world.client()).post(f"{V1}/login", json=form)
-    assert (answer.status_code, "another one" in answer.text) == (401, True)
+    assert (answer.status_code, "another server" in answer.text) == (401, True)
 
 
 async def test_a_hash_counts_only_for_the_account_that_it_was_made_for(

@@ -67,7 +67,7 @@ async def test_nothing_is_written_that_is_invalid_or_overwrites(home: Page, file
 async def test_a_file_outside_the_folder_is_not_written(home: Page, file: Path) -> None:
     file.symlink_to(outside := file.rename(file.parents[1] / "outside.yaml"))
     page = await home.go(f"{home.url}?ref=Group/web")
-    assert "leads out of the folder" in (await page.press("Save", {"spec.servers": "n2"})).words
+    assert "points outside the folder" in (await page.press("Save", {"spec.servers": "n2"})).words
     assert outside.read_text() == BOTH
 
 

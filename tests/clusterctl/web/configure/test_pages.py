@@ -114,7 +114,7 @@ async def test_roles_limit_what_is_seen_and_changed(person: Opener, site: Site) 
     assert [(await page.go(url)).status for url in refused] == [400, 403, 403, 403]
     await page.post("/configure/paste", {"text": group("web")})
     assert "the shop" not in (review := await page.go(REVIEW)).words
-    assert "beyond the groups" in (await page.post(REVIEW, review.fields | {"apply": ""})).words
+    assert "outside the groups" in (await page.post(REVIEW, review.fields | {"apply": ""})).words
     own = await person(WEB, Role.EDITOR, groups=("web",))
     assert (await (await own.press(SAVE, RETRIES)).press("Apply")).status == 200
     assert await revision(site) == 3
