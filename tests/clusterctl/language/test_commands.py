@@ -66,7 +66,7 @@ def test_an_error_keeps_its_exit_code_place_and_code(cluster: FakeCluster) -> No
         "check", "-f", cluster.file("a.yaml", SPECS.replace("address:", "adress:"))
     )
     assert result.code == 2
-    assert "a.yaml:40:39  spec.adress: 未知的键\uff0c您是指 'address' 吗" in result.err
+    assert "a.yaml:40:39  spec.adress: 未知的键, 您是指 'address' 吗" in result.err
     assert "[E0102]" in result.err
 
 
