@@ -124,9 +124,9 @@ def needless(snapshot: Snapshot, intent: FenceIntent) -> str:
     if intent.reason == FenceReason.SILENT:
         return f"{NOT_SENT}: {victim} is heard again"
     if intent.reason == FenceReason.DEAF and is_well(snapshot, victim):
-        return f"{NOT_SENT}: {victim} hears the other servers again, or has answered"
+        return f"{NOT_SENT}: {victim} receives heartbeats again, or has answered"
     if intent.reason == FenceReason.DESERTED and is_back(snapshot, victim):
-        return f"{NOT_SENT}: the agent of {victim} reaches the store again"
+        return f"{NOT_SENT}: the agent of {victim} has reconnected to the store"
     return ""
 
 

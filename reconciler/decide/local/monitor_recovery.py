@@ -234,7 +234,9 @@ def _stays(snapshot: Snapshot, group: str) -> str:
     failures = verdict.record.failures if verdict else ()
     recent = recent_failures(failures, spec.failover.window, snapshot.wall)
     if len(recent) + 1 >= spec.failover.max_failures:
-        return f"one more failure would park group {group} (failover.maxFailures)"
+        return (
+            f"one more failure would end automatic recovery of group {group} (failover.maxFailures)"
+        )
     me = snapshot.me
     placing = Placing(failures=failures, leaving=me, previous=me, failover=True, spotless=True)
     found = candidates(snapshot, group, placing)

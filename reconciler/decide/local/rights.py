@@ -124,7 +124,7 @@ def may_activate(snapshot: Snapshot, group: str, epoch: int) -> str | None:
     if record.epoch != epoch or record.boot_id != snapshot.boot_id:
         return f"epoch {epoch} is no longer current"
     if record.releasing or snapshot.dropped_epochs.get(group, 0) >= epoch:
-        return f"this server is giving up epoch {epoch}"
+        return f"this server is releasing the group at epoch {epoch}"
     if (problem := broken_terms(snapshot, record) or broken_promise(snapshot)) is not None:
         return problem
     release = snapshot.releases.get(group)

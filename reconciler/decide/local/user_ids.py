@@ -48,7 +48,7 @@ def mismatches(
         Lack(
             code=LackCode.OTHER,
             name=f"{what} has {value} on {server}, but {expected[what]} on {reference}",
-            detail="the files on the group's disk need the same number, see usermod --uid",
+            detail="files on the group's disk need the same ID on all servers; see usermod --uid",
         )
         for what, value in sorted(user_ids(facts).items())
         if expected.get(what, value) != value

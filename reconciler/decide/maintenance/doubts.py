@@ -53,7 +53,9 @@ def about_copies(snapshot: Snapshot) -> Iterator[str]:
     """Yield a message for each mirrored disk that is not in sync."""
     for group in _wanted(snapshot, snapshot.specs.groups):
         behind = missing_copies(snapshot, group, snapshot.specs.servers_of(group))
-        yield from (f"{server} lacks data of {missing}" for server, missing in behind.items())
+        yield from (
+            f"{server} lacks the current data of {missing}" for server, missing in behind.items()
+        )
 
 
 def about_groups(snapshot: Snapshot, groups: Iterable[str]) -> Iterator[str]:

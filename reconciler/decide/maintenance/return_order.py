@@ -107,7 +107,7 @@ def why_not_home(snapshot: Snapshot, group: str, home: str) -> str:
         if found.server == home:
             is_fit = found.eligible and home not in lacking(snapshot, group)
             return "" if is_fit else found.reason
-    return f"the group does not list {home} any more"
+    return f"the group's server list does not include {home} any more"
 
 
 def possible_servers(snapshot: Snapshot, group: str) -> tuple[Candidate, ...]:

@@ -55,7 +55,7 @@ def plan_rolling(progress: Progress) -> list[Write]:
     if (pause := pause_of(snapshot)) is not None:
         return progress.halt(pause_words(pause))
     if procedure.step is not ProcedureStep.CHECK and procedure.server not in snapshot.cordons:
-        return _halt_and_undrain(progress, f"somebody has undrained {procedure.server}")
+        return _halt_and_undrain(progress, f"an operator has undrained {procedure.server}")
     steps = {
         ProcedureStep.DRAIN: _drain,
         ProcedureStep.COMMAND: _command,

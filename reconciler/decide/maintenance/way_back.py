@@ -118,7 +118,12 @@ def _step_aside(snapshot: Snapshot, keys: Keys, group: str, server: str) -> list
     way = stored.record.model_copy(
         update={"epoch": next_epoch(snapshot, group, stored.record.epoch)}
     )
-    asked = {"to": server, "who": way.who, "why": "making room for a move back", "move_back": True}
+    asked = {
+        "to": server,
+        "who": way.who,
+        "why": "moved temporarily so that another group can move back",
+        "move_back": True,
+    }
     move = request(snapshot, keys, OperationKind.MOVE, group, **asked)
     return [move, Write(keys.way_back(group), way, stored.mod_revision)]
 
@@ -145,7 +150,12 @@ def _move(snapshot: Snapshot, keys: Keys, stored: Stored[WayBack]) -> list[Write
         return [_give_up(keys, stored, obstacle or "its time is over")]
     if obstacle:
         return []
-    asked = {"to": way.server, "who": way.who, "why": "back after maintenance", "move_back": True}
+    asked = {
+        "to": way.server,
+        "who": way.who,
+        "why": "moving back after maintenance",
+        "move_back": True,
+    }
     return [request(snapshot, keys, OperationKind.MOVE, way.group, **asked), _end(keys, stored)]
 
 

@@ -100,7 +100,7 @@ def holding(server: str, status: MirrorStatus | None) -> str:
     """Describe the data on the server's disk, so that an operator can choose the side to keep."""
     if status is None or not status.engine:
         problem = f" ({status.problem})" if status is not None and status.problem else ""
-        return f"{server} has not reported what its disk holds{problem}"
+        return f"{server} has not reported the contents of its disk{problem}"
     if is_blank(status):
         return f"the disk of {server} is blank"
     if status.fresh:

@@ -117,10 +117,10 @@ def _by_reports(
     kept = [name for name, side in sides.items() if not is_blank(side) and not side.discard]
     if len(kept) == 1 and (only := sides[kept[0]]).consistent:
         if any(side.discard for side in sides.values()):
-            return tuple(kept), "an operator discarded the other side"
+            return tuple(kept), "an operator discarded the data on the other side"
         # A disk that was mirrored before may be stale, and its blank peer a replacement.
         if only.fresh and all(kept[0] in record.servers for record in claims):
-            return tuple(kept), "the other side is blank"
+            return tuple(kept), "the other side's disk is blank"
     if len(kept) != 2 or any(side.fresh for side in sides.values()):
         return (), ""
     holders = holders_of(
@@ -128,7 +128,7 @@ def _by_reports(
     )
     known = {one for n in holders for one in (sides[n].generation, *sides[n].ancestors)}
     needed = {one.generation for one in claims} | {side.generation for side in sides.values()}
-    return (holders if needed <= known else ()), "it has the newest generation"
+    return (holders if needed <= known else ()), "it has the newest data generation"
 
 
 def _write(

@@ -64,7 +64,7 @@ def why_not(snapshot: Snapshot, operation: Operation) -> str | Advice | None:
         )
         return Advice(text, f"clusterctl {opposite} {operation.target}")
     if operation.kind is OperationKind.HOLD:
-        text = "a hold is released, not cancelled"
+        text = "an agent hold cannot be cancelled; release it instead"
         return Advice(text, f"clusterctl agent release --server {name}")
     if operation.phase is OperationPhase.PENDING:
         return None

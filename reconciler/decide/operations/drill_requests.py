@@ -192,7 +192,7 @@ def _coming_back(case: _Case, drill: Stored[Drill]) -> tuple[Write | None, list[
         if record.detail:
             return case.ended(drill, DrillStep.OFF, False, record.detail)
         return case.ended(drill, DrillStep.BACK, True, _summarise(snapshot, record))
-    failed = f" ({DrillStep.OFF.value} had failed, too: {record.detail})" if record.detail else ""
+    failed = f" ({DrillStep.OFF.value} had also failed: {record.detail})" if record.detail else ""
     on = f"clusterctl fence on {server}"
     if server in fences_requested(snapshot):
         text = f"an operator asked to fence {server}{failed}"

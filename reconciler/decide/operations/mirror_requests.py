@@ -90,7 +90,7 @@ def mirror_step(snapshot: Snapshot, keys: Keys, operation: Operation) -> MirrorS
         serve = f"no server serves {name}: group {group} is not running"
         return _refused(serve if operation.kind in BY_OWNER else "name the server with --server")
     if to not in listed:
-        return _refused(f"{to} has no side of {name}, only {' and '.join(listed)} have one")
+        return _refused(f"{to} has no copy of {name}, only {' and '.join(listed)} have one")
     refusal = _why_not(snapshot, operation, resource, to)
     return _refused(refusal) if refusal is not None else MirrorStep(to=to)
 
@@ -128,7 +128,9 @@ def _why_not(
     serves = _owner(snapshot, group) == to
     if operation.kind is OperationKind.MIRROR_ISOLATE:
         if not 0 < (operation.for_s or 0.0) <= MAX_ISOLATION_S:
-            return f"a side can be isolated for at most {MAX_ISOLATION_S / 86400:.0f} days"
+            return (
+                f"a side of a mirror can be isolated for at most {MAX_ISOLATION_S / 86400:.0f} days"
+            )
         return f"{to} serves {name}; isolate the other side" if serves else None
     if operation.kind in (OperationKind.MIRROR_RESYNC, OperationKind.MIRROR_VERIFY):
         return _isolated(snapshot, resource)
@@ -176,7 +178,7 @@ def _why_not_choose_other(snapshot: Snapshot, resource: Resource, to: str) -> st
     """
     for server, status in reports_of(snapshot, resource).items():
         if status is None:
-            return f"{server} has not reported what its disk holds"
+            return f"{server} has not reported the contents of its disk"
         if server != to and (is_blank(status) or status.discard or not status.consistent):
             return f"{server} has no data that could replace that of {to}"
     return None
@@ -219,7 +221,7 @@ def _why_not_this_side(status: MirrorStatus | None, to: str) -> str | None:
     if status.fresh:
         return f"{to} has never received a copy"
     if not status.consistent:
-        return f"{to} has an incomplete copy, which is of no use without the rest"
+        return f"{to} has an incomplete copy, which cannot be used"
     return None
 
 

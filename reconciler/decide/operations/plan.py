@@ -248,7 +248,7 @@ def _unready(
         return None
     if (lack := lacking(snapshot, name).get(server)) is None:
         return None
-    text = f"{server} is not ready for group {name} ({lack}); fix that, or try it anyway"
+    text = f"{server} is not ready for group {name} ({lack}); fix that, or move the group anyway"
     return False, Advice(text, f"clusterctl move {name} --to {server} --force")
 
 

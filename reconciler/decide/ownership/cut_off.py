@@ -153,7 +153,7 @@ def _why_it_stays(case: GroupCase) -> str:
     best = choose(_candidates(case))
     if best is not None and _may_lose_writes(case, best.server):
         return "the group stays, because its mirror is asynchronous and its agent is not upgraded"
-    return "the group stays until a server that clients reach can take it"
+    return "the group stays until a server that is reachable by clients can run it"
 
 
 def cut_off_event(group: str, old: Verdict | None, new: Verdict | None) -> Reason | None:

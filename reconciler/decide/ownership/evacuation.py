@@ -37,7 +37,7 @@ def evacuation(case: GroupCase, record: Ownership) -> Cause | GroupPlan | None:
     if best is None or not _is_better(case, best.server):
         stays = "no healthy server can run it"
     elif case.spec.failover.mode not in ("auto", "dynamic"):
-        stays = "its failover needs an operator"
+        stays = "its failover needs an operator's approval"
     elif rests:
         stays = f"it is not evacuated again before {clock_time(record.since_wall + REST_S)}"
     else:

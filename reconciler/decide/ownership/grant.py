@@ -314,7 +314,7 @@ def _no_server(case: GroupCase, cause: Cause, found: tuple[Candidate, ...]) -> G
     since = 0.0
     if others := _kept_off(case):
         since = case.waits_since_wall
-        reasons = (*reasons, *others, f"waits since {clock_time(since)}")
+        reasons = (*reasons, *others, f"waiting since {clock_time(since)}")
     leader = case.snapshot.specs.relations.leader.get(case.name)
     is_moving = case.places is not None and leader in case.places.leaving
     phase = Phase.STARTING if is_moving else Phase.BLOCKED

@@ -42,7 +42,9 @@ def unless_paused(case: GroupCase, plan: GroupPlan) -> GroupPlan:
         return replace(plan, leaves=False)
     if is_running:
         return GroupPlan(verdict=quiet(case))
-    return _blocked(case, pause, "the group runs nowhere, and is not started during the pause")
+    return _blocked(
+        case, pause, "the group is not running on any server, and is not started during the pause"
+    )
 
 
 def _allowed(case: GroupCase, write: Write) -> Write | None:

@@ -209,7 +209,7 @@ def _owned(case: GroupCase, record: Ownership) -> GroupPlan:
     reason = case.blocked.get(owner)
     if due is not None and (reason is not None or owner not in case.snapshot.sessions):
         left = max(1, math.ceil((due - case.snapshot.now) / COUNTDOWN_S)) * COUNTDOWN_S
-        text = f"{owner} is gone; its watchdog stops it within {left:.0f} s"
+        text = f"{owner} is unreachable; its watchdog will stop it within {left:.0f} s"
         reasons: tuple[str, ...] = (text, reason) if reason else (text,)
         return GroupPlan(verdict=verdict_of(case, Phase.STARTING, reasons), wake_at=due)
     if owner not in case.snapshot.specs.servers:

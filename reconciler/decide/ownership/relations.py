@@ -133,7 +133,7 @@ def drawbacks(snapshot: Snapshot, group: str, server: str, places: Places) -> tu
     left = left_behind(snapshot, group, server, places)
     return (
         *([left] if left else []),
-        *(f"away from group {other}" for other in away),
+        *(f"not on the same server as group {other}" for other in away),
         *(f"beside group {other}" for other in beside),
     )
 

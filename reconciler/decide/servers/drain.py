@@ -153,14 +153,14 @@ def drain_result(snapshot: Snapshot, server: str) -> tuple[bool, str] | None:
     if not left:
         cordon = cordon_of(snapshot, server)
         end = drain_end_words(cordon) if cordon else ""
-        return True, f"{server} runs no groups and takes none{end}"
+        return True, f"{server} runs no groups and accepts no new ones{end}"
     if session is None:
         return False, f"{server} has no session and still owns {', '.join(left)}"
     verdicts = [snapshot.verdicts.get(name) for name in left]
     stuck = [v.record.group for v in verdicts if v is not None and v.record.stranded]
     # A shutdown stops stranded groups, too; their verdicts are left from an earlier drain.
     if stuck and len(stuck) == len(left) and not is_leaving(snapshot, server):
-        text = f"{server} takes no other groups, but keeps {', '.join(stuck)}"
+        text = f"{server} accepts no new groups, but still runs {', '.join(stuck)}"
         return False, f"{text}: no other server can take over"
     return None
 

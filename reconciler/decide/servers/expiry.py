@@ -262,12 +262,12 @@ def why_no_expiry(snapshot: Snapshot, record: Ownership) -> tuple[str, ...]:
     if expiry is None or (promise is None and wait_s(record) is None):
         return ()
     if (mirror := degraded_mirror(snapshot, record.group)) is not None:
-        return (f"its watchdog is no proof while mirror {mirror} is degraded",)
+        return (f"its watchdog does not count as fencing while mirror {mirror} is degraded",)
     if _may_resume(snapshot, record):
         unknown = f"the agent of {owner} has not reported whether it runs in a virtual machine"
         return (unknown, PAUSABLE) if _is_unreported(snapshot, record) else (PAUSABLE,)
     if owner in snapshot.holds:
-        return ("its watchdog is no proof while its agent is on hold",)
+        return ("its watchdog does not count as fencing while its agent is on hold",)
     return ()
 
 

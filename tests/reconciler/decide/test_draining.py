@@ -35,7 +35,7 @@ def test_it_ends_when_nothing_is_owned_there() -> None:
     ended = made.tables["operations"]["01"].record
     assert (ended.phase, ended.result) == (
         OperationPhase.DONE,
-        "n1 runs no groups and takes none",
+        "n1 runs no groups and accepts no new ones",
     )
 
 
@@ -57,7 +57,7 @@ def test_with_nowhere_to_go_the_group_stays_and_the_wish_says_so() -> None:
     made.store(made.decide())
     ended = written(made.decide(), KEYS.operation("01")) or made.tables["operations"]["01"].record
     assert ended.phase is OperationPhase.FAILED
-    assert "n1 takes no other groups, but keeps web" in ended.result
+    assert "n1 accepts no new groups, but still runs web" in ended.result
 
 
 def test_before_a_shutdown_it_is_stopped_even_with_nowhere_to_go() -> None:

@@ -40,7 +40,7 @@ REFUSALS: dict[str, Callable[[Scene], object]] = {
     # A fence also ends the session, so this one speaks first:
     "this server does not own the group": lambda s: s.own("n2", epoch=7),
     "epoch 7 is no longer current": lambda s: s.own("n1", epoch=8),
-    "this server is giving up epoch 7": _dropped,
+    "this server is releasing the group at epoch 7": _dropped,
     "epoch 7 has been released": lambda s: s.release("n1", epoch=7),
 }
 
@@ -61,7 +61,10 @@ def test_a_start_is_refused_for_more_reasons() -> None:
     other_boot = Scene().own("n1", epoch=7, boot_id=boot("n1", 0))
     assert may_activate(other_boot.snapshot(), "web", 7) == "epoch 7 is no longer current"
     releasing = Scene().own("n1", epoch=7, releasing=True)
-    assert may_activate(releasing.snapshot(), "web", 7) == "this server is giving up epoch 7"
+    assert (
+        may_activate(releasing.snapshot(), "web", 7)
+        == "this server is releasing the group at epoch 7"
+    )
     fenced = owner().fenced("n1")
     assert may_activate(fenced.snapshot(), "web", 7) == "this server has been fenced"
     assert may_activate(owner().no_session("n1").snapshot(), "web", 7) is not None
@@ -70,7 +73,9 @@ def test_a_start_is_refused_for_more_reasons() -> None:
 def test_a_later_drop_or_release_covers_the_earlier_epochs() -> None:
     scene = owner()
     scene.dropped["web"] = 9
-    assert may_activate(scene.snapshot(), "web", 7) == "this server is giving up epoch 7"
+    assert (
+        may_activate(scene.snapshot(), "web", 7) == "this server is releasing the group at epoch 7"
+    )
     assert may_activate(owner().release("n1", epoch=9).snapshot(), "web", 7) is not None
 
 

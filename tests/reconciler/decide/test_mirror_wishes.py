@@ -74,7 +74,7 @@ def test_only_the_side_that_does_not_serve_is_isolated() -> None:
     assert begun_on(asked(scene(), KIND.MIRROR_ISOLATE, "n2", for_s=60)) == "n2"
     assert "n1 serves data" in refusal(asked(scene(), KIND.MIRROR_ISOLATE, "n1", for_s=60))
     assert "at most" in refusal(asked(scene(), KIND.MIRROR_ISOLATE, "n2", for_s=1e9))
-    assert "n3 has no side" in refusal(asked(scene(), KIND.MIRROR_ISOLATE, "n3", for_s=60))
+    assert "n3 has no copy" in refusal(asked(scene(), KIND.MIRROR_ISOLATE, "n3", for_s=60))
     assert "n2 is silent" in refusal(
         asked(scene().silence("n2").fenced("n2", covers=()), KIND.MIRROR_ISOLATE, "n2", for_s=60)
     )

@@ -222,7 +222,10 @@ def test_a_failover_needs_somewhere_to_go() -> None:
     ("failover", "reason"),
     [
         ({"mode": "manual"}, "failover of group web is manual"),
-        ({"maxFailures": 1}, "one more failure would park group web (failover.maxFailures)"),
+        (
+            {"maxFailures": 1},
+            "one more failure would end automatic recovery of group web (failover.maxFailures)",
+        ),
     ],
 )
 def test_the_groups_own_policy_holds(failover: dict[str, Any], reason: str) -> None:

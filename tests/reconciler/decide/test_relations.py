@@ -105,7 +105,7 @@ def test_a_group_that_fails_never_moves_the_one_that_it_follows() -> None:
 def test_a_preference_to_be_together_yields_to_a_server_that_is_gone() -> None:
     made = online(scene(with_db("prefer")), "n2", "db")
     assert owner(granted(made.decide())) == "n2"
-    assert reason(made, "n1") == "preference 1; but away from group db"
+    assert reason(made, "n1") == "preference 1; but not on the same server as group db"
     made.cordon("n2")
     assert owner(granted(made.decide())) == "n1"
 

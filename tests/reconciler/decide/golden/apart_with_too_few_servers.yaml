@@ -10,7 +10,7 @@ scene:
 - fenced: n3
 - cordon: n2
 decides: |
-  group dns-1 is blocked: n3 was fenced; no server can run the group now; n1: must be apart from group dns-2, which is there; waits since 22:13:20 UTC (next: clusterctl status)
+  group dns-1 is blocked: n3 was fenced; no server can run the group now; n1: must be apart from group dns-2, which is there; waiting since 22:13:20 UTC (next: clusterctl status)
     no  n1: must be apart from group dns-2, which is there
     no  n2: drained
     no  n3: fenced

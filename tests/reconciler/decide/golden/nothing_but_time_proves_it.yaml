@@ -9,5 +9,5 @@ scene:
 - challenge: n2
 - no_session: n2
 decides: |
-  group web is starting: n2 is gone; its watchdog stops it within 20 s; n2 has no fence device
+  group web is starting: n2 is unreachable; its watchdog will stop it within 20 s; n2 has no fence device
   does: open the session to the fence device of n2
