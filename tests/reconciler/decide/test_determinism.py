@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from hypothesis import given, settings
@@ -190,9 +191,10 @@ def test_a_server_that_no_group_lists_and_that_is_not_here_changes_no_ownership(
     scene: Scene,
 ) -> None:
     scene.cluster["startupBarrier"] = "0s"
-    before = ownerships(scene.decide())
-    scene.server("n9")
-    assert ownerships(scene.decide()) == before
+    with patch("reconciler.decide.decide.MIN_SEARCH_S", 0.0):  # the barrier's minimum duration
+        before = ownerships(scene.decide())
+        scene.server("n9")
+        assert ownerships(scene.decide()) == before
 
 
 @CASES
