@@ -18,7 +18,7 @@ early='virtio_pci virtio_net virtio_blk virtio_console 9p 9pnet_virtio overlay e
 
 say() { printf '%s\n' "guest: $*" >&2; }
 
-fingerprint() { cat "$0" "$here/tests/guests/init" | sha256sum; }
+fingerprint() { cat "$0" "$here/tests/support/guests/init" | sha256sum; }
 
 [ "$(cat "$stamp" 2>/dev/null)" != "$(fingerprint)" ] || exit 0
 [ "$(dpkg --print-architecture 2>/dev/null)" = amd64 ] || {
@@ -75,7 +75,7 @@ while read -r module; do
   cp "$module" "$tree/modules/"
   echo "/modules/${module##*/}" >>"$tree/order"
 done <"$guest/early"
-cp "$here/tests/guests/init" "$tree/init"
+cp "$here/tests/support/guests/init" "$tree/init"
 chmod 755 "$tree/init"
 (cd "$tree" && find . | "$root/usr/bin/cpio" -o -H newc --quiet) | gzip -1 >"$guest/initramfs"
 rm -rf "$tree" "$guest/early"
