@@ -53,7 +53,10 @@ def sync_warnings(records: StoredRecords, wall: float) -> Iterator[tuple[str, st
         late = status.state is SyncState.WAITING and wall - status.since_wall > WAITING_IS_USUAL_S
         if status.state in STALLED or late:
             more = " (and more: clusterctl sync status)" if len(status.problems) > 1 else ""
-            yield "sync", f"{headline(status)}: {status.problems[0]}{more}", status.next_command
+            text = headline(status)
+            if status.problems:
+                text = f"{text}: {status.problems[0]}{more}"
+            yield "sync", text, status.next_command
     yield from circumstances(records, wall)
 
 

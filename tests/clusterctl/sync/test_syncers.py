@@ -11,7 +11,7 @@ import pytest
 from clusterctl.sync.control import change_control, read_sync, sync_now
 from clusterctl.sync.syncer import SyncLoop
 from clusterctl.views.sync import sync_warnings
-from reconciler.decide.records.sync import Exemption, SyncControl, SyncState
+from reconciler.decide.records.sync import Exemption, SyncControl, SyncState, SyncStatus
 from reconciler.ports.store import Denied
 from tests.support.cli.fixtures import KEYS, SPECS, WALL
 from tests.support.memory_store.faults import FINE, Fate, NoFaults
@@ -137,3 +137,9 @@ async def test_a_running_syncer_notices_saves_and_requests(site: Site) -> None:
     running.cancel()
     await asyncio.wait([running])
     assert site.cluster.records(KEYS.syncer("")) == {}
+
+
+async def test_a_long_wait_without_a_named_problem_is_a_warning(site: Site) -> None:
+    status = SyncStatus(syncer="a", origin="/specs", source="s", since_wall=WALL - 61)
+    site.cluster.put(KEYS.sync_status, status)
+    assert "'/specs is still being written'" in await warnings(site)
