@@ -228,7 +228,11 @@ def _open_devices(disk: str, offset: int | None) -> Iterator[str]:
 
 
 def _is_copy(mount: Mount, ours: Mount, others: Sequence[Mount]) -> bool:
-    """Return whether `mount` is a copy of `ours`, and cannot be a copy of any of `others`."""
+    """Return whether `mount` is a copy of `ours`.
+
+    A mount that could also be a copy of one of `others` counts only if it is on the same directory
+    as `ours`.
+    """
     if mount.device != ours.device or not _is_within(mount.subtree, ours.subtree):
         return False
     siblings = (other for other in others if other.device == ours.device)

@@ -18,7 +18,10 @@ _SLACK_S = 0.002  # a tick that comes a little early still counts
 
 
 class Paths:
-    """An iterable of the open heartbeat paths. Each path is registered with `selector`."""
+    """An iterable of the open heartbeat paths.
+
+    Each is registered with `selector`, except for network paths while `listen` is off.
+    """
 
     def __init__(self, selector: selectors.BaseSelector) -> None:
         self._selector = selector

@@ -220,7 +220,8 @@ class Watch:
     def _confirmed_at(self, endpoint: Endpoint) -> float:
         """Return when a lease renewal at this member last showed the stream to be up to date.
 
-        Return minus infinity if something was written since the stream's last response.
+        Return minus infinity if something was written since the stream's last response, or if the
+        endpoint is down.
         """
         at, revision = endpoint.wire().confirmed
         is_current = revision == self._answered_revision and endpoint.down_since is None
