@@ -25,7 +25,7 @@ def vocabulary_id() -> str:
     for package in ("specs", *PACKAGES.values()):
         found = importlib.util.find_spec(package)
         for folder in (found and found.submodule_search_locations) or ():
-            files += sorted(Path(folder).glob("*.py"))
+            files += sorted(Path(folder).rglob("*.py"))
     parts = [path.read_bytes() for path in files]
     # An extension counts only where it can be imported.
     usable = (one for one in installed().extensions() if one.model is not None)
