@@ -32,10 +32,11 @@ def replace_file(
             os.unlink(temporary)
         raise
     if durable:
-        _sync_directory(directory or ".")
+        sync_directory(directory or ".")
 
 
-def _sync_directory(directory: str) -> None:
+def sync_directory(directory: str | os.PathLike[str]) -> None:
+    """Make renames and removals in the directory survive a power loss."""
     descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         os.fsync(descriptor)

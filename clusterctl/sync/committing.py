@@ -17,7 +17,7 @@ from clusterctl.planning.changes import short
 from clusterctl.planning.edits import Content, Edit, Edits, ended
 from clusterctl.sync.git import GitError, git
 from clusterctl.sync.origin import Reading, SpecReader, script_path
-from reconciler.files import replace_file
+from reconciler.files import replace_file, sync_directory
 from specs.errors import SpecError
 from specs.loading.load import ObjectRef, SpecSet, TypeCatalogue, load, read_sources
 from specs.loading.yaml_text import split
@@ -123,6 +123,8 @@ def edit_folder(directory: Path, edits: Edits, types: TypeCatalogue) -> None:
             else:
                 (directory / name).unlink()
                 path.unlink(missing_ok=True)  # the target of a link would bring the object back
+    for parent in {path.parent for path in changed.values()}:
+        sync_directory(parent)
 
 
 def _stage(path: Path, data: bytes, cleanup: ExitStack) -> Path:

@@ -113,3 +113,15 @@ async def test_a_removed_object_does_not_return_through_a_link(home: Page, file:
     file.with_name("a.yaml").symlink_to(file)
     await (await home.go(f"{home.url}?ref=Group/web")).press("Remove it from the file")
     assert list(file.parent.iterdir()) == []
+
+
+async def test_the_folder_is_synced_after_its_file_is_replaced(
+    home: Page, file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    synced = []
+    monkeypatch.setattr(
+        committing, "sync_directory", lambda folder: synced.append((folder, file.read_text()))
+    )
+    page = await home.go(f"{home.url}?ref=Group/web")
+    await page.press("Save", {"text": GROUP % "web" + "# new\n"})
+    assert [(folder, "# new" in text) for folder, text in synced] == [(file.parent.resolve(), True)]
