@@ -169,7 +169,9 @@ def press(lab: plan.Plan, nodes: Sequence[plan.Node], action: str) -> None:
 
     Unlike a BMC, this function waits until the servers have booted.
     """
-    program = [lab.python, "-S", "-m", "clusterctl.lab.switch", str(lab.directory)]
+    # A lab runs the code that created it. Up to 0.2.0, the program was in `power`.
+    module = "switch" if Path(lab.source, "clusterctl/lab/switch.py").exists() else "power"
+    program = [lab.python, "-S", "-m", f"clusterctl.lab.{module}", str(lab.directory)]
     started = [
         subprocess.Popen(
             argv_in_lab(lab, [*program, node.name, action]),
