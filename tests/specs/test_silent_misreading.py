@@ -63,7 +63,11 @@ def test_no_list_may_be_nothing_in_any_spelling(key: str, nothing: str) -> None:
     [
         (resource("  command: [x]\n  user:\n"), "spec.user", "the agent's user"),
         (resource("  command: [x]\n  dependsOn:\n"), "spec.dependsOn", "by type"),
-        (resource("  command: [x]\n  startedWhen:\n"), "spec.startedWhen", "is enough"),
+        (
+            resource("  command: [x]\n  startedWhen:\n"),
+            "spec.startedWhen",
+            "counts as started once it is executed",
+        ),
         (SERVER + "  fencing:\n  # levels: []\n", "spec.fencing", "the server cannot be fenced"),
         (SERVER + PINNED, "spec.fencing.levels[0].fingerprint", "not pinned"),
     ],
