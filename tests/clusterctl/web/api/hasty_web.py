@@ -6,4 +6,4 @@ from clusterctl.web import server
 
 if __name__ == "__main__":
     server.UNUSED_S, server.LOOK_S = 1.0, 0.2
-    runpy.run_module("clusterctl.web")
+    runpy.run_module("clusterctl.web", run_name="__main__")
