@@ -1,4 +1,4 @@
-"""Kind Cluster: networks and timing of the whole cluster."""
+"""Defines the kind Cluster, which holds the networks and timings of the whole cluster."""
 
 import math
 from dataclasses import dataclass
@@ -53,7 +53,7 @@ class Timing:
 
     @property
     def silence(self) -> float:
-        """Return the seconds without any heartbeat after which a server is suspected (K x H)."""
+        """Return the seconds without any heartbeat after which a server is suspected of failure."""
         return self.heartbeat_interval * self.heartbeat_misses
 
     @property
@@ -75,7 +75,7 @@ class Timing:
         return (self.dead_man - self.stall_tolerance) / 2
 
     def watchdog_timeout(self, written: float, turns: int = 1) -> float:
-        """Return the timeout to arm a server's watchdog with: `written`, raised if necessary.
+        """Return the watchdog timeout to use: the configured one (`written`), raised if necessary.
 
         The result is long enough for a tolerated stall. Some devices split the timeout into `turns`
         countdowns, and the stall is covered even if the device resets after the first countdown.
@@ -133,11 +133,11 @@ class TimingSpec(Model):
         default="default",
     )
     stall_tolerance: Annotated[Duration, Field(ge=0, le=120)] | None = live_field(
-        "Minimum time before a server is fenced for missing heartbeats alone (T). The dead-man, "
+        "Minimum time before a server is fenced for missing heartbeats alone. The dead-man, "
         "session, watchdog and mirror timeouts are derived from it.",
         default=None,
         example="4s",
-        default_text="4s; 30s for virtual; 0s for fast-lan, or if a timing below is set",
+        default_text="4s; 30s in profile virtual; 0s in fast-lan, or if another timing is set",
     )
     heartbeat_interval: Annotated[Duration, Field(ge=0.005, le=10)] | None = live_field(
         "Time between two heartbeats on each heartbeat path.",
@@ -153,7 +153,8 @@ class TimingSpec(Model):
         default_text="from the profile",
     )
     challenge_timeout: Annotated[Duration, Field(ge=0.02, le=60)] | None = live_field(
-        "Time that a suspected server has to answer through the store (C).",
+        "Time that a suspected server is given to prove, by writing to the store, that it is "
+        "alive.",
         default=None,
         example="150ms",
         default_text="from the profile",
@@ -167,14 +168,14 @@ class TimingSpec(Model):
         default_text="from the profile",
     )
     session_renewal: Annotated[Duration, Field(ge=0.1, le=60)] | None = live_field(
-        "Time between two renewals of a session.",
+        "Time between two renewals of a server's session (lease) in the store.",
         default=None,
         example="1s",
         default_text="from the profile",
     )
     dead_man: Annotated[Duration, Field(ge=0.5, le=600)] | None = live_field(
-        "Dead-man timeout: a server that has lost the store stops acting this long after its last "
-        "confirmed session renewal (D).",
+        "Dead-man timeout: a server that has lost the store must stop acting as an owner this "
+        "long after the last confirmed renewal of its store session.",
         default=None,
         example="6s",
         default_text="from the profile",
@@ -233,8 +234,8 @@ def _unique_names(networks: tuple[NetworkSpec, ...]) -> tuple[NetworkSpec, ...]:
 def _even(count: int) -> int:
     if count % 2:
         raise ValueError(
-            "the number must be even, because half of the neighbours are on each side: use "
-            f"{count - 1} or {count + 1}"
+            "the number must be even, because a server has equally many neighbours on each side "
+            f"of the ring: use {count - 1} or {count + 1}"
         )
     return count
 
@@ -243,8 +244,8 @@ class RebootLimitSpec(Model):
     """Limits how often monitors and groups may reboot or power off a server."""
 
     max: int = live_field(
-        "Maximum number of final actions on one server within `window`. Further final actions are "
-        "suppressed until `clusterctl clear server/NAME`.",
+        "Maximum number of final recovery actions, such as reboots, on one server within "
+        "`window`. Further final actions are suppressed until `clusterctl clear server/NAME`.",
         default=3,
         ge=1,
         le=100,
@@ -255,7 +256,7 @@ class RebootLimitSpec(Model):
 
 
 class ClusterSpec(Model):
-    """Settings for every server."""
+    """The settings that apply to the whole cluster."""
 
     networks: Annotated[tuple[NetworkSpec, ...], AfterValidator(_unique_names)] = server_field(
         "Networks that the servers share.", min_length=1
@@ -282,8 +283,8 @@ class ClusterSpec(Model):
         default_factory=TimingSpec,
     )
     reboot_limit: RebootLimitSpec = live_field(
-        "Limits how often a server may take a final action, such as a reboot. Fencing, dead-man "
-        "and watchdog are neither counted nor limited.",
+        "Limits how often a server may take a final action, such as a reboot. Resets by fencing, "
+        "the dead-man timer or the watchdog are neither counted nor limited.",
         default_factory=RebootLimitSpec,
     )
     store_election: Literal["early", "wait"] = live_field(
@@ -306,4 +307,4 @@ class Cluster(Document):
     KIND: ClassVar[str] = "Cluster"
 
     kind: Literal["Cluster"] = live_field("Cluster.", default="Cluster")
-    spec: ClusterSpec = server_field("Settings for every server.")
+    spec: ClusterSpec = server_field("Settings that apply to the whole cluster.")

@@ -1,4 +1,4 @@
-"""Compares two sets field by field, and reports the impact of each change.
+"""Compares two sets of specs field by field, and reports the impact of each change.
 
 It compares validated models with their defaults filled in, so layout and comments make no
 difference. Used by `clusterctl diff` and `apply`, and by the agent to find out what it must act on.
@@ -52,15 +52,14 @@ class ObjectChange:
 
     @property
     def impact(self) -> Impact:
-        """Return the widest impact of the change."""
+        """Return the most disruptive impact (what must restart) among the changed fields."""
         if self.kind != "changed":
             return _OBJECT_IMPACTS.get(self.ref.kind, "server")
         return max((field.impact for field in self.fields), key=IMPACTS.index)
 
 
 def diff(old: SpecSet | None, new: SpecSet) -> tuple[ObjectChange, ...]:
-    """Return the changes, in order of kind and name. The result is empty if both sets mean the
-    same."""
+    """Return the changes between two sets of specs, in order of kind and name."""
     before = old.objects if old else {}
     changes: list[ObjectChange] = []
     for ref in sorted({*before, *new.objects}):

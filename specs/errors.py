@@ -88,7 +88,7 @@ CODES: dict[str, str] = {
     "E0006": "a document is nested too deeply",
     "E0007": "a YAML alias is undefined, or aliases expand to too much data",
     "E0008": "an unsupported YAML feature is used: tags, directives, merge keys or non-string keys",
-    "E0009": "no object was found",
+    "E0009": "the input contains no object",
     "E0010": "there are too many problems to list",
     "E0101": "the apiVersion or kind is unknown, or the document is not an object",
     "E0102": "unknown key",
@@ -98,7 +98,7 @@ CODES: dict[str, str] = {
     "E0106": "a resource, monitor or fence type is unknown, or its extension cannot be loaded",
     "E0107": "two objects have the same kind and name",
     "E0110": "`schema` or `explain` was asked for an unknown topic",
-    "E0201": "a name refers to no object",
+    "E0201": "a name refers to an object that does not exist",
     "E0202": "the dependencies of resources form a cycle",
     "E0203": "a resource depends on a resource of another group",
     "E0204": "the specs do not have exactly one Cluster",
@@ -133,7 +133,8 @@ CODES: dict[str, str] = {
     "E0402": "no network carries heartbeats",
     "E0403": "a heartbeat path is misconfigured",
     "E0502": (
-        "a group accepts a kind of takeover proof that is unsafe or unavailable for that group"
+        "a group accepts a proof of the old owner's stop that is unsafe or unavailable for the "
+        "group"
     ),
     "W0001": "a file in a directory looks like a spec, but is not read",
     "W0003": "comments or annotations use a legacy code page",
@@ -145,7 +146,7 @@ CODES: dict[str, str] = {
     "W0602": "a server cannot be fenced",
     "W0603": "a group has no resources",
     "W0604": "only one network carries heartbeats",
-    "W0605": "a group accepts a kind of takeover proof that some of its servers cannot provide",
+    "W0605": "a group accepts a proof of the owner's stop that some of its servers cannot give",
     "W0606": "a probe may take much longer than its interval",
     "W0607": "a group may run on two servers at once",
     "W0608": "a server group of a hybrid disk has only one server",
@@ -160,12 +161,12 @@ CODES: dict[str, str] = {
     "W0615": "a command or script contains a typographic quote, dash or invisible character",
     "W0618": "a colocated group cannot run on every server of the group that it follows",
     "W0619": "a resource cannot be live-migrated, because another resource of its group must stop",
-    "W0621": "a monitor has nothing to check in its target",
+    "W0621": "a monitor's target lacks what the monitor checks",
     "W0616": (
         "a fence device is not verified, so its report that a server is already off does not allow "
         "a failover"
     ),
-    "W0617": "no fence level switches the power of a server",
+    "W0617": "none of a server's fence levels can power it off",
     "W0625": "a secret is readable by everybody",
     "W0626": "the metadata of a resource agent is unavailable, so its parameters were not checked",
     "W0627": "a timeout is shorter than the resource agent recommends",

@@ -1,4 +1,4 @@
-"""Names another cluster that the console shows on its page Fleet."""
+"""Defines the entries for other clusters that the web console shows on its Fleet page."""
 
 from typing import Annotated
 from urllib.parse import urlsplit
@@ -22,7 +22,7 @@ def _origin(text: str) -> str:
 
 
 class FleetCluster(Model):
-    """Another cluster, which the console only reads."""
+    """Another cluster whose status the web console shows, with read-only access."""
 
     name: Name = live_field("The name of the other cluster.", example="osaka")
     urls: tuple[Annotated[str, AfterValidator(_origin)], ...] = live_field(

@@ -1,4 +1,4 @@
-"""Kind Group: resources that always run together on one server, and where they may run."""
+"""Defines the kind Group: resources that run together on one server, and their placement."""
 
 from collections.abc import Iterator
 from typing import Annotated, ClassVar, Literal, Self, TypeVar
@@ -18,30 +18,32 @@ class FailoverSpec(Model):
     """When and where the group moves automatically."""
 
     mode: Literal["auto", "dynamic", "manual", "ask"] = live_field(
-        "auto: fail over automatically, in the order of the list; dynamic: to the best server, by "
-        "its monitors and its number of groups; manual: wait for an operator; ask: wait for an "
-        "operator's answer, but no longer than `askFor`.",
+        "auto: fail over automatically, in the order of the list; dynamic: fail over to the "
+        "server with the healthiest monitors and the fewest groups; manual: wait for an operator; "
+        "ask: wait for an operator's answer, but no longer than `askFor`.",
         default="auto",
     )
     ask_for: Annotated[Duration, Field(ge=1, le=604800)] = live_field(
-        "With `mode: ask`, how long the group waits for an answer.", default=_ASK_FOR_S
+        "With `mode: ask`, how long a failover waits for an operator's answer.", default=_ASK_FOR_S
     )
     then: Literal["auto", "manual"] = live_field(
-        "With `mode: ask`, what happens if nobody answers. auto: the group fails over; manual: it "
-        "stays stopped until an operator starts it.",
+        "With `mode: ask`, what happens if no operator answers. auto: the group fails over; "
+        "manual: it stays stopped until an operator starts it.",
         default="auto",
     )
     choice: Literal["stable", "priority"] = live_field(
-        "stable: avoid servers where this group failed recently or one of its monitors is faulty; "
-        "priority: always the first healthy server of the list.",
+        "How the failover target is chosen. stable: avoid servers where this group failed "
+        "recently or one of its monitors is faulty; priority: always the first healthy server of "
+        "the list.",
         default="stable",
     )
     across_server_groups: Literal["any", "prefer-same", "forbid"] = live_field(
-        "Whether a failover may leave the owner's server group.", default="prefer-same"
+        "Whether the group may fail over to a server outside its owner's server group.",
+        default="prefer-same",
     )
     max_failures: int = live_field(
-        "Number of failures of the group within `window` after which it is shown as failed, and "
-        "`retry` applies.",
+        "Number of failures of the group within `window` after which the group counts as failed; "
+        "`retry` determines what happens next.",
         default=3,
         ge=1,
         le=100,
@@ -67,7 +69,7 @@ class FailoverSpec(Model):
 
     @property
     def needs_person(self) -> bool:
-        """Whether the group never fails over unless an operator says so."""
+        """Return whether the group fails over only with an operator's approval."""
         return "manual" in (self.mode, self.then)
 
 
@@ -154,14 +156,16 @@ class GroupSpec(Model):
         example=["left", "right"],
     )
     startup: Literal["auto", "manual"] = live_field(
-        "auto: start with the cluster; manual: wait for `start group/NAME`.", default="auto"
+        "auto: the group starts with the cluster; manual: it starts only with `start group/NAME`.",
+        default="auto",
     )
     failover: FailoverSpec = live_field(
         "When and where the group moves automatically.", default_factory=FailoverSpec
     )
     exclusion: Literal["none", "prefer", "require"] = live_field(
-        "prefer: choose a server without another exclusive group (prefer or require), if there is "
-        "one; require: never share a server with another group that requires it.",
+        "Keeps exclusive groups on different servers. prefer: choose a server without another "
+        "exclusive group (prefer or require), if there is one; require: never share a server with "
+        "another group that requires it.",
         default="none",
         example="prefer",
     )
@@ -202,25 +206,25 @@ class GroupSpec(Model):
     )
     on_store_loss: Literal["keep", "stop"] = live_field(
         "What happens when the store is lost. keep: the group keeps running while its server "
-        "hears a majority of the servers; stop: the group stops before `deadMan` has passed, even "
-        "if other servers are heard, so a dead switch can restart it. If the group accepts the "
-        "proof `expired`, the watchdog resets a server that has not stopped it by then, whatever "
-        "its stop timeouts are.",
+        "receives heartbeats from a majority of the servers; stop: the group stops before "
+        "`deadMan` has passed, even if heartbeats still arrive, so a failed network switch can "
+        "cause a restart. If the group accepts the proof `expired`, the watchdog resets a server "
+        "that has not stopped it by then, whatever its stop timeouts are.",
         default="keep",
     )
     when_alone: Literal["freeze", "run"] = live_field(
-        "What happens when the server hears no majority of the others, and the store does not "
-        "promptly confirm that the group still belongs to it. freeze: programs are frozen and "
-        "addresses removed until the store confirms it; run: they continue until `deadMan` has "
-        "passed, even beside a new owner if a fence device gave a false report.",
+        "What happens when the server loses heartbeat contact with the majority, and the store "
+        "does not promptly confirm that the group still belongs to it. freeze: programs are "
+        "frozen and addresses removed until the store confirms it; run: they continue until "
+        "`deadMan` has passed, even beside a new owner if a fence device gave a false report.",
         default="freeze",
     )
     proofs: Annotated[tuple[ProofName, ...], AfterValidator(listed_once)] = live_field(
-        "Proofs that the old owner has stopped which allow a takeover. `expired` (time alone) "
-        "needs a watchdog on the servers. If this field is left out, a group with a synchronous "
-        "mirror or a SCSI reservation also accepts `expired` from a hardware watchdog. `none` "
-        "gives up this protection: an owner that is silent, has lost its session and cannot be "
-        "fenced is replaced without proof, and the group may run twice.",
+        "Kinds of proof that the old owner has stopped; a takeover needs one of them. `expired` "
+        "(time alone) needs a watchdog on the servers. If this field is left out, a group with a "
+        "synchronous mirror or a SCSI reservation also accepts `expired` from a hardware "
+        "watchdog. `none` gives up this protection: an owner that is silent, has lost its session "
+        "and cannot be fenced is replaced without proof, and the group may run twice.",
         default=("released", "fenced", "confirmed"),
         min_length=1,
     )

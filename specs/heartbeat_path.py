@@ -54,9 +54,9 @@ class HeartbeatPathSpec(Model):
         default_text="heartbeatInterval; five times that for a disk",
     )
     mailbox: Annotated[Duration, Field(ge=0.2, le=60)] | None = live_field(
-        "For a disk: also use it as a mailbox for poison pills (fence type poison-pill). A server "
-        "with an armed watchdog is reset if it cannot read its mailbox for this long, so every "
-        "such server then depends on the disk.",
+        "Also use this shared disk as a mailbox for poison pills (fence type poison-pill). A "
+        "server with an armed watchdog is reset if it cannot read its mailbox for this long, so "
+        "every such server then depends on the disk.",
         default=None,
         example="2s",
         default_text="no mailbox",

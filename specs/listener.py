@@ -1,4 +1,4 @@
-"""Kind Listener: a port on which every server answers over HTTP."""
+"""Defines the kind Listener: a port on which every server answers over HTTP."""
 
 from typing import Annotated, ClassVar, Literal, Self
 
@@ -30,16 +30,16 @@ class ListenerSpec(Model):
     """Where the servers listen, and what they serve there."""
 
     network: Name | None = live_field(
-        "Network of the Cluster in which each server listens on its own address, with TLS.",
+        "Name of a Cluster network. Each server listens on its address in that network, with TLS.",
         default=None,
         example="private",
         default_text="127.0.0.1, without TLS",
     )
     port: Port = live_field("TCP port.", default=7480)
     serve: tuple[Literal["metrics", "groups", "events", "api", "console"], ...] = live_field(
-        "What is served. metrics: GET /metrics for Prometheus; groups: GET /groups/NAME for load "
-        "balancers; events: POST /events for external monitors, which needs `tokenFrom`; api: "
-        "/api/v1 for programs; console: the pages for browsers, and the API.",
+        "The services that this port offers. metrics: GET /metrics for Prometheus; groups: GET "
+        "/groups/NAME for load balancers; events: POST /events for external monitors, which needs "
+        "`tokenFrom`; api: /api/v1 for programs; console: the pages for browsers, and the API.",
         default=("metrics", "groups"),
         min_length=1,
     )
@@ -51,14 +51,14 @@ class ListenerSpec(Model):
     certificate: CertificateSpec | None = live_field(
         "Certificate that the servers present.",
         default=None,
-        default_text="each server's own, signed by the cluster's CA",
+        default_text="each server's own certificate, signed by the cluster's CA",
     )
     urls: dict[Name, Origin] = live_field(
         "URL under which browsers reach each server, if its certificate is issued for a host "
         "name. If any URL is given, logins and sessions are sent to these servers only.",
         default_factory=dict,
         example={"n1": "https://n1.example.com:7480"},
-        default_text="by its address",
+        default_text="each server's IP address",
     )
     login: LoginSpec = live_field(
         "How people log in to the API and the console.", default_factory=LoginSpec
@@ -70,9 +70,9 @@ class ListenerSpec(Model):
     @model_validator(mode="after")
     def _fleet_requires_console(self) -> Self:
         if self.fleet and "console" not in self.serve:
-            raise ValueError("only the console shows a fleet: add console to serve")
+            raise ValueError("`fleet` is shown only in the console: add console to `serve`")
         if len({one.name for one in self.fleet}) < len(self.fleet):
-            raise ValueError("fleet names a cluster twice: put all its urls into one entry")
+            raise ValueError("`fleet` lists a cluster twice: put all its urls into one entry")
         return self
 
     def url_of(self, server: str, address: str) -> str:
@@ -87,17 +87,17 @@ class ListenerSpec(Model):
     @model_validator(mode="after")
     def _login_requires_api(self) -> Self:
         if self.login != LoginSpec() and not self.serves_api:
-            raise ValueError("login protects api and console only: add one of them to serve")
+            raise ValueError("`login` applies only to api and console: add one of them to `serve`")
         if self.login.client_ca_file and not (self.network or self.certificate):
-            raise ValueError("client certificates need TLS: name a network or a certificate")
+            raise ValueError("client certificates need TLS: set `network` or `certificate`")
         return self
 
     @model_validator(mode="after")
     def _token_with_events(self) -> Self:
         if "events" in self.serve and self.token_from is None:
-            raise ValueError("a posted event can move a group, so serving events needs tokenFrom")
+            raise ValueError("serving events needs tokenFrom, because an event can move a group")
         if "events" not in self.serve and self.token_from is not None:
-            raise ValueError("tokenFrom protects events only: add events to serve, or leave it out")
+            raise ValueError("tokenFrom applies only to events: serve events, or remove tokenFrom")
         return self
 
 

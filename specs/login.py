@@ -27,7 +27,7 @@ def protected_url(url: str) -> str:
     parts = urlsplit(url)
     is_local = parts.scheme == "http" and parts.hostname in ("127.0.0.1", "::1", "localhost")
     if not parts.hostname or parts.username or not (parts.scheme == "https" or is_local):
-        raise ValueError("expected a URL that begins with https:// and names no user")
+        raise ValueError("expected a URL that begins with https:// and contains no user name")
     return url
 
 
@@ -67,14 +67,14 @@ class OidcSpec(Model):
 
 
 class RoleRule(Model):
-    """A role for all members of a group of the system (PAM) or of the provider (OIDC)."""
+    """Grants a role to all members of a Unix group (PAM) or an identity provider's group (OIDC)."""
 
     member_of: str = live_field(
         "The PAM or OIDC group whose members get the role.", example="ops", min_length=1
     )
     role: Role = live_field("The role that the members of the group get.", example="operator")
     groups: tuple[Name, ...] = live_field(
-        "Groups of the cluster to which the role applies.",
+        "Resource groups of the cluster to which the role applies.",
         default=(),
         example=["web"],
         default_text="the whole cluster",
@@ -83,7 +83,7 @@ class RoleRule(Model):
     @model_validator(mode="after")
     def _admin_of_all(self) -> Self:
         if self.role is Role.ADMIN and self.groups:
-            raise ValueError("an admin can run anything as root, so groups cannot limit one")
+            raise ValueError("role admin cannot be limited to groups: it can run anything as root")
         return self
 
 

@@ -1,4 +1,4 @@
-"""Kind Monitor: a periodic probe, and the reaction when it fails. Types add their own fields.
+"""Defines the kind Monitor: a periodic probe, and the recovery when it fails.
 
 `MonitorSpec` is the base of every monitor type (`reconciler/monitors/`). The steps of a recovery
 are decided in `reconciler.decide.local.monitor_recovery`.
@@ -24,7 +24,7 @@ FinalAction = Literal[
 def _object(text: str) -> str:
     kind, slash, name = text.partition("/")
     if not slash or kind not in ("group", "resource"):
-        raise ValueError(f"{text[:60]!r} names no object: write group/NAME or resource/NAME")
+        raise ValueError(f"{text[:60]!r} is not an object name: write group/NAME or resource/NAME")
     parse_name(name)
     return text
 
@@ -44,15 +44,14 @@ def _target(text: str) -> str:
 
 class RecoverySpec(Model):
     """What to do when a monitor is faulty, one step at a time: a script, restarts in place,
-    failovers, the final action. Afterwards the monitor is parked: it keeps probing and does nothing
-    more."""
+    failovers, the final action. Afterwards the monitor keeps probing, but does nothing more."""
 
     script: MonitorScript | None = monitor_field(
         "Script that may repair the target; it runs before the restarts, on the server where the "
         "probe failed. The next probe decides whether it helped.",
         default=None,
         example={"file": "repair.sh"},
-        default_text="no such step",
+        default_text="no script runs",
     )
     scripts: int = monitor_field(
         "How many times the script runs before the target is restarted.", default=1, ge=1, le=100
@@ -76,7 +75,7 @@ class RecoverySpec(Model):
         le=100,
     )
     final_action: FinalAction = monitor_field(
-        "What to do when restarts and failovers are used up. A monitor takes an action on the "
+        "What to do when restarts and failovers are exhausted. A monitor takes an action on the "
         "server (all but none and stop-group) at most once an hour, within the Cluster's "
         "`rebootLimit`, and only while the other servers are a majority. stop-agent, shutdown and "
         "reboot first let the groups move away, for at most 20 s; crash, power-off and "
@@ -101,9 +100,9 @@ class MonitorSpec(Model, defer_build=False):  # `SerializeAsAny` does not build 
         "Type of the monitor; it determines which other fields are available.", example="http"
     )
     target: Annotated[str, AfterValidator(_target)] = monitor_field(
-        "What is recovered: group/NAME, resource/NAME (restarts it with what depends on it, fails "
-        "its group over), all-groups (all that run on the server where the probe failed) or "
-        "server (final action only).",
+        "The object to recover when the monitor is faulty: group/NAME, resource/NAME (restarted "
+        "with its dependants, then failed over with its group), all-groups (all groups on the "
+        "server where the probe failed) or server (final action only).",
         example="group/web",
     )
     interval: Annotated[Duration, Field(ge=0.1, le=86400)] = monitor_field(
@@ -166,11 +165,11 @@ class MonitorSpec(Model, defer_build=False):  # `SerializeAsAny` does not build 
     @model_validator(mode="after")
     def _check_active_with(self) -> Self:
         if self.timing == "always" and self.active_with is not None:
-            raise ValueError("activeWith is for monitors with timing active only")
+            raise ValueError("activeWith applies only to monitors with timing: active")
         if self.timing == "active" and self.companion is None:
             raise ValueError(
-                f"with target {self.target!r} say what it is active with (activeWith), or write "
-                "timing: always"
+                f"a monitor with target {self.target!r} needs either activeWith (the group or "
+                "resource that must be online) or timing: always"
             )
         return self
 

@@ -1,4 +1,4 @@
-"""Kind Notifier: which events are sent as notifications, and through which channel."""
+"""Defines the kind Notifier: which events are sent as notifications, and through which channel."""
 
 import re
 from typing import Annotated, ClassVar, Literal, Self
@@ -45,22 +45,22 @@ class Route(Model):
     """Selects events. An event must meet every condition that is given."""
 
     severity: Literal["info", "warning", "error"] | None = live_field(
-        "Only events of at least this severity.",
+        "Select only events of at least this severity.",
         default=None,
         example="error",
-        default_text="warning; info with `events`",
+        default_text="warning; info if `events` is set",
     )
     groups: tuple[Name, ...] = live_field(
-        "Only events about these groups, their resources and monitors.",
+        "Select only events about these groups, their resources and monitors.",
         default=(),
         example=["web"],
         default_text="any",
     )
     servers: tuple[Name, ...] = live_field(
-        "Only events about these servers.", default=(), example=["n1"], default_text="any"
+        "Select only events about these servers.", default=(), example=["n1"], default_text="any"
     )
     events: tuple[str, ...] = live_field(
-        "Only events with these names; * stands for any text.",
+        "Select only events with these names; * stands for any text.",
         default=(),
         max_length=100,
         example=["fence_*"],
@@ -70,14 +70,14 @@ class Route(Model):
         "Exclude events with these names.", default=(), max_length=100, example=["monitor_delayed"]
     )
     days: tuple[Day, ...] = live_field(
-        "Only on these days. A time range that crosses midnight belongs to the day on which "
-        "it begins.",
+        "Select events only on these days. A time range that crosses midnight belongs to the day "
+        "on which it begins.",
         default=(),
         example=["sat", "sun"],
         default_text="every day",
     )
     hours: Annotated[str, AfterValidator(_hours)] = live_field(
-        "Only at this time of day.", default="00:00-24:00", example="18:00-08:00"
+        "Select events only at this time of day.", default="00:00-24:00", example="18:00-08:00"
     )
 
 
@@ -91,7 +91,7 @@ class NotifierSpec(Model):
     script: QuietScript | None = live_field(
         "Run a script, which reads the notification as JSON on its standard input.", default=None
     )
-    lamp: LampChannel | None = live_field("Switch a network warning lamp on.", default=None)
+    lamp: LampChannel | None = live_field("Switch on a networked warning lamp.", default=None)
     identify: bool = live_field(
         "Use the BMC to keep the chassis identification light on while a server is dead or "
         "unhealthy.",

@@ -32,7 +32,7 @@ def check_url(text: str) -> str:
     if not is_url or not text.isprintable() or " " in text:
         raise ValueError("expected a URL such as https://chat.example.org/hook")
     if parts.scheme == "http" and not is_loopback(parts.hostname or ""):
-        raise ValueError("http is for 127.0.0.1 only: write https")
+        raise ValueError("http is allowed only for 127.0.0.1: use https")
     return text
 
 
@@ -42,7 +42,7 @@ def _public_url(text: str) -> str:
             "everybody who reads the specs would see the credentials in this URL: use urlFrom"
         )
     if (urlsplit(text).hostname or "").endswith(("hooks.slack.com", ".webhook.office.com")):
-        raise ValueError("the URL of a chat's webhook is a secret: use urlFrom, and give format")
+        raise ValueError("the URL of a chat webhook is a secret: use urlFrom, and set `format`")
     return text
 
 
@@ -112,9 +112,9 @@ class MailChannel(TlsClient):
         if (self.user is None) != (self.password_from is None):
             raise ValueError("give both user and passwordFrom, or neither")
         if self.tls == "none" and not is_loopback(self.host):
-            raise ValueError("tls: none is for a relay on 127.0.0.1 only: write tls: starttls")
+            raise ValueError("tls: none is only for a relay on 127.0.0.1: write tls: starttls")
         if self.port == 465 and "tls" not in self.model_fields_set:
-            raise ValueError("port 465 does not speak STARTTLS: write tls: implicit")
+            raise ValueError("port 465 does not support STARTTLS: write tls: implicit")
         return self
 
 
@@ -146,9 +146,9 @@ class WebhookChannel(TlsClient):
         if self.format == "matrix" and (self.room is None or self.token_from is None):
             raise ValueError("format matrix needs room and tokenFrom")
         if self.format != "matrix" and self.room is not None:
-            raise ValueError("room is for format matrix only")
+            raise ValueError("`room` applies only to format matrix")
         if self.room is not None and not self.room.startswith("!"):
-            raise ValueError('room takes the id from its settings, such as "!abc:example.org"')
+            raise ValueError('room must be a Matrix room ID, such as "!abc:example.org"')
         return self
 
 
@@ -160,7 +160,7 @@ class SnmpChannel(Model):
     )
     port: Port = live_field("The UDP port of the SNMP receiver.", default=162)
     community_from: SecretReference | None = live_field(
-        "Source of the community, for version 2c, which is not encrypted.", default=None
+        "Source of the community string for SNMP version 2c, which is not encrypted.", default=None
     )
     inform: bool = live_field(
         "Send informs, which the receiver confirms, instead of traps. SNMP version 3 always "
@@ -215,28 +215,30 @@ class SyslogChannel(TlsClient):
     @model_validator(mode="after")
     def _complete(self) -> Self:
         if self.host is None and (self.port or self.ca_file or self.transport != "tls"):
-            raise ValueError("port, transport and caFile are for a log host: give host")
+            raise ValueError("port, transport and caFile apply only to a log host: set `host`")
         if self.cert_file and (self.host is None or self.transport != "tls"):
-            raise ValueError("certFile needs a host, and the transport tls")
+            raise ValueError("certFile requires `host` and transport: tls")
         if self.port == 514 and "transport" not in self.model_fields_set:
-            raise ValueError("port 514 rarely speaks TLS: write transport: udp, tcp or tls")
+            raise ValueError("port 514 rarely supports TLS: set transport: udp, tcp or tls")
         return self
 
 
 class LampChannel(Model):
-    """A network warning lamp that takes commands by rsh. The defaults are for PATLITE's NH."""
+    """A network-attached signal tower, controlled by rsh. The defaults suit the PATLITE NH."""
 
     host: Host = live_field("The host name or address of the warning lamp.", example="10.77.3.50")
     port: Port = live_field("The TCP port of the warning lamp.", default=514)
-    user: Line = live_field("The login name that the lamp accepts.", default="root")
+    user: Line = live_field("The rsh login name for the warning lamp.", default="root")
     error: Line = live_field(
-        "Command sent to the lamp for an error. The default turns on the red light and the buzzer.",
+        "Command sent to the warning lamp for an error. The default turns on the red light and "
+        "the buzzer.",
         default="alert 199991",
     )
     warning: Line = live_field(
-        "Command sent to the lamp for a warning. The default turns on the amber light.",
+        "Command sent to the warning lamp for a warning event. The default turns on the amber "
+        "light.",
         default="alert 919999",
     )
     clear: Line = live_field(
-        "Command that `clusterctl notify off` sends to the lamp.", default="clear"
+        "Command that `clusterctl notify off` sends to the warning lamp.", default="clear"
     )

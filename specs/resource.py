@@ -1,4 +1,4 @@
-"""Kind Resource: something that a group starts and stops. Types add their own fields.
+"""Defines the kind Resource: a service, disk or address that a group starts and stops.
 
 `ResourceSpec` is the base of every resource type (`reconciler/resources/`).
 """
@@ -114,7 +114,7 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
         "type; an empty list means no dependencies.",
         default=None,
         example=["web-ip"],
-        default_text="by type: addresses, disks, workloads",
+        default_text="determined by type: first addresses, then disks, then workloads",
     )
     start_timeout: Annotated[Duration, Field(ge=0.1, le=86400)] = live_field(
         "Timeout for one start.", default=30.0
@@ -259,8 +259,7 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
         return None
 
     def mirror(self) -> Mirror | None:
-        """Return the mirror; None if the data are not mirrored. Types with a mirror override
-        this."""
+        """Return the resource's mirror settings, or None. Types with a mirror override this."""
         return None
 
     def addresses(self) -> tuple[str, ...]:
@@ -278,7 +277,7 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
         return None
 
     def used_addresses(self) -> tuple[str, ...]:
-        """Return the addresses that nobody else may use. Types whose addresses may lie outside the
+        """Return the IPs reserved for this resource. Types whose addresses may lie outside the
         Cluster's networks override this."""
         return self.addresses()
 

@@ -55,8 +55,8 @@ def _checked(text: str) -> str:
     except (OnCalendarError, ValueError, OSError) as error:
         is_cron = len(text.split()) == 5 or text.startswith("@")
         problem = "this is the syntax of cron" if is_cron else "check each part, and the time zone"
-        expected = f"expected a calendar event of systemd, such as {EXAMPLES}"
-        raise ValueError(f"{text!r} is no schedule ({problem}); {expected}") from error
+        expected = f"expected a systemd calendar event, such as {EXAMPLES}"
+        raise ValueError(f"{text!r} is not a valid schedule ({problem}); {expected}") from error
     if first is None:
         raise ValueError(f"{text!r} names a day that does not exist")
     return text

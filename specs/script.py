@@ -36,7 +36,7 @@ class Files:
         """Return the text of a file. Raises ValueError with a sentence for the user."""
         if path not in self.texts:
             if self._read is None:
-                raise ValueError("there is no file beside this text: write the script as text")
+                raise ValueError("this spec has no directory for scripts: write the script as text")
             self.texts[path] = decoded(self._read(path))
         return self.texts[path]
 
@@ -106,8 +106,8 @@ class Script(Model):
     secrets in it: everybody who can read the specs can read it."""
 
     file: str | None = live_field(
-        "Name of the file, relative to the YAML file that names it and below its directory. It is "
-        "read by apply.",
+        "Name of the file, relative to the YAML file that names it and below its directory. "
+        "`clusterctl apply` reads the file and stores its content.",
         default=None,
         min_length=1,
         max_length=255,
@@ -130,7 +130,7 @@ class Script(Model):
             return text  # the file's own problem is reported
         if path is not None and info.context:
             if text:
-                raise ValueError("write file or text, not both")
+                raise ValueError("set either `file` or `text`, not both")
             return str(info.context["files"].text(path))
         if path is None and text:
             decoded(text.encode())
@@ -139,7 +139,7 @@ class Script(Model):
     @model_validator(mode="after")
     def _requires_file_or_text(self) -> Self:
         if not self.text:
-            raise ValueError("write file: NAME, or the script as text")
+            raise ValueError("expected either file: NAME or the text of the script")
         return self
 
     @property

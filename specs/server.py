@@ -1,4 +1,4 @@
-"""Kind Server: one machine, its addresses and its fence devices."""
+"""Defines the kind Server: one machine, its addresses and its fence devices."""
 
 from collections.abc import Iterator, Mapping
 from typing import Annotated, Any, ClassVar, Literal
@@ -29,7 +29,7 @@ class FencingSpec(Model):
         ],
     )
     after_fence: Literal["on", "stay-off"] = live_field(
-        "After a confirmed fence: switch the server on once, or leave it off. A server that an "
+        "Whether a fenced server is powered on again (one attempt) or left off. A server that an "
         "operator fenced always stays off.",
         default="on",
     )
@@ -73,10 +73,10 @@ class WatchdogSpec(Model):
         default=DEFAULT_WATCHDOG,
     )
     timeout: Annotated[Duration, Field(ge=1, le=300), AfterValidator(_whole_seconds)] = live_field(
-        "Time without feeding after which the watchdog resets the server (W), in whole seconds. "
-        "A smaller value is raised to `stallTolerance` + 1s, and its sum with `deadMan` must be "
-        "less than `sessionTTL`. If the device does not support such a short timeout, its shortest"
-        " one is used, and `apply` and `doctor` report it.",
+        "Time without a keepalive after which the watchdog resets the server, in whole seconds. A "
+        "smaller value is raised to `stallTolerance` + 1s, and its sum with `deadMan` must be "
+        "less than `sessionTTL`. If the device does not support such a short timeout, its "
+        "shortest one is used, and `apply` and `doctor` report it.",
         example="8s",
     )
     stall: Annotated[Duration, Field(ge=5, le=3600)] | None = live_field(

@@ -1,4 +1,4 @@
-"""Kind ServerGroup: servers that belong together, such as one site or one rack."""
+"""Defines the kind ServerGroup: servers that belong together, such as one site or one rack."""
 
 from typing import Annotated, ClassVar, Literal
 
@@ -10,7 +10,7 @@ from specs.scalars import Name
 
 
 def listed_once(names: tuple[str, ...]) -> tuple[str, ...]:
-    """Return the list. Raises ValueError if it names something twice."""
+    """Return the list of names unchanged. Raises ValueError if it contains a duplicate."""
     seen: set[str] = set()
     for name in names:
         if name in seen:

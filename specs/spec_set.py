@@ -1,5 +1,4 @@
-"""Defines a loaded set of objects, which the checks, the differ, the store and the loops work
-on."""
+"""Defines `SpecSet`, the loaded and validated spec objects that all other code works on."""
 
 from bisect import bisect
 from collections.abc import Iterable, Mapping

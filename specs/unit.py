@@ -1,4 +1,4 @@
-"""Parses the names of units of systemd. Resource and monitor types use it."""
+"""Parses systemd unit names. Resource and monitor types use it."""
 
 import re
 

@@ -89,7 +89,7 @@ class ServerRecord(Record):
 
 
 class Admin(etcd_member.Access, etcd_member.Membership, Protocol):
-    """The part of `EtcdAdmin` that enrolment uses."""
+    """The methods of `EtcdAdmin` that the enrolment service uses."""
 
     async def members(self) -> tuple[EtcdMember, ...]: ...
     async def add_learner(self, peer_url: str) -> EtcdMember: ...
@@ -98,7 +98,7 @@ class Admin(etcd_member.Access, etcd_member.Membership, Protocol):
 
 
 class Busy(BootstrapError):
-    """Another server is joining right now; the request can be repeated in a moment."""
+    """Raised while another server is joining. The request can be repeated in a moment."""
 
 
 class Enrolment:
@@ -162,7 +162,7 @@ class Enrolment:
         except BootstrapError as error:
             return {"error": str(error)}
         except StoreError as error:
-            log.warning("the store refused: %s", error)
+            log.warning("the store refused a request: %s", error)
             if getattr(self._store, "is_replaced", False):
                 self.replaced.set()
             return {"error": f"the cluster's store does not answer ({error})", "retry": True}
@@ -173,7 +173,8 @@ class Enrolment:
         }
         if not {"server", "agent"} <= set(wanted) <= {"server", "agent", "admin"}:
             raise BootstrapError(
-                "signing requests for server, agent and optionally admin are needed"
+                "the request must contain certificate signing requests for server, agent and "
+                "optionally admin"
             )
         digest = certificates.public_key_digest(wanted["agent"])
         token = await self._admit(request, digest, wanted)
@@ -215,7 +216,8 @@ class Enrolment:
         }
         if not {"server", "agent"} <= set(wanted) <= {"server", "agent", "admin"}:
             raise BootstrapError(
-                "signing requests for server, agent and optionally admin are needed"
+                "the request must contain certificate signing requests for server, agent and "
+                "optionally admin"
             )
         renewal.verify_request(wanted["agent"], ask, time.time())
         found = await self._store.get(self._keys.token(f"server-{request.server}"))
@@ -239,7 +241,7 @@ class Enrolment:
             signed["admin"] = certificates.sign_client(
                 self._authority, wanted["admin"], certificates.ADMIN_USER
             )
-        log.info("certificates of %s renewed", request.server)
+        log.info("the certificates of %s were renewed", request.server)
         return {"certificates": {name: pem.decode() for name, pem in signed.items()}}
 
     async def _hand_out_key(self, ask: Mapping[str, Any]) -> dict[str, Any]:
@@ -257,7 +259,7 @@ class Enrolment:
         members = {each.name for each in await self._admin.members()}
         if user != certificates.ADMIN_USER or server not in members:
             raise BootstrapError(
-                "only a store member with the administrator's certificate gets the CA key"
+                "only a store member with the administrator's certificate may fetch the CA key"
             )
         log.info("server %s fetched the CA key", server)
         return {"ca_keys": self._ca_keys}
@@ -408,14 +410,14 @@ class Enrolment:
                 for learner in learners:
                     if learner.name:
                         await self._admin.promote(learner.member_id)
-                        log.info("store member %s now has a vote", learner.name)
+                        log.info("store member %s was promoted to a voting member", learner.name)
                 await etcd_member.use_all_networks(self._admin)
                 if not learners:
                     self.joining.clear()
             except NotCaughtUp:
                 pass  # tried again in a moment
             except StoreError as error:
-                log.warning("store members cannot be promoted now: %s", error)
+                log.warning("etcd learners cannot be promoted to voting members now: %s", error)
             idle_s = PROMOTE_INTERVAL_S if self.joining.is_set() else 10.0
             try:
                 await asyncio.wait_for(self._wait_for_joiner(idle_s), idle_s)

@@ -20,8 +20,8 @@ def omitted_text(omitted: Sequence[str]) -> str:
         lines.append("not included without --with-secrets: the cluster's keys, password hashes")
     if "accounts" in omitted:
         lines.append(
-            "not included by the older release that saved it: users, tokens, audit, pauses, "
-            "drains, sync state"
+            "not included, because an older release saved this backup: users, tokens, audit, "
+            "pauses, drains, sync state"
         )
     return "\n".join(lines)
 
@@ -31,9 +31,9 @@ def revival_lines(revival: "Revival") -> list[str]:
     if names := clean(", ".join(revival.accounts)):
         lines.append(f"accounts: {names}")
     if names := clean(", ".join(revival.without_password)):
-        lines.append(f"need a new password: {names}")
+        lines.append(f"accounts that need a new password: {names}")
     if names := clean(", ".join(revival.in_force)):
-        lines.append(f"still in force: {names}")
+        lines.append(f"restrictions that are still in force: {names}")
     if names := clean(", ".join(revival.left_out)):
         lines.append(f"expired or left out: {names}")
     return lines

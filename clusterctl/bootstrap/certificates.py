@@ -279,7 +279,7 @@ def stored_authority(layout: Layout) -> Authority:
 def keep_keys(layout: Layout, offered: Sequence[bytes]) -> int:
     """Store each given key that belongs to a trusted CA, and return how many were stored."""
     public = [each.public_key() for each in trusted(layout).values()]
-    keys = [key_from_pem(each, "what was received") for each in offered]
+    keys = [key_from_pem(each, "the enrolment service's response") for each in offered]
     useful = [key for key in keys if key.public_key() in public]
     for key in useful:
         name = "ca" if key.public_key() == public[0] else "ca-next"

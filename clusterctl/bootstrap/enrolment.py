@@ -124,7 +124,7 @@ async def _listen(
     server = await asyncio.start_server(
         service.serve, port=ENROLMENT_PORT, ssl=context, limit=LINE_LIMIT
     )
-    log.info("enrolment for cluster %s on port %d", facts.cluster, ENROLMENT_PORT)
+    log.info("enrolment service of cluster %s listens on port %d", facts.cluster, ENROLMENT_PORT)
     try:
         await _first_of(
             enrolment.promote_learners(),

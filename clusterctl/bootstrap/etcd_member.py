@@ -41,7 +41,7 @@ class Membership(Protocol):
 
 
 class Access(Protocol):
-    """The part of `EtcdAdmin` that grants rights."""
+    """The methods of `EtcdAdmin` that manage etcd users and roles."""
 
     async def set_role(self, role: str, permissions: Sequence[Permission]) -> None: ...
     async def set_user(self, user: str, role: str) -> None: ...
@@ -130,7 +130,9 @@ def read_config(layout: Layout) -> dict[str, Any]:
             return config
     except (OSError, ValueError, TypeError, KeyError):
         pass
-    raise BootstrapError(f"{layout.etcd_config} is not the JSON that init or join wrote")
+    raise BootstrapError(
+        f"{layout.etcd_config} is not the JSON that `cluster init` or `join` wrote"
+    )
 
 
 def updated(config: Mapping[str, Any], facts: Facts) -> dict[str, Any]:

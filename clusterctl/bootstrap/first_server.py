@@ -37,7 +37,7 @@ class Identity:
 
 
 def write_first_server(layout: Layout, facts: Facts, server: str, given: Sequence[str]) -> Identity:
-    """Write everything that the first server needs. This starts nothing."""
+    """Write the keys, certificates and configuration of the first server. Nothing is started."""
     layout.prepare()
     if layout.cluster_facts.exists():
         known = read_facts(layout.cluster_facts)
@@ -195,4 +195,4 @@ def _refuse_other_name(layout: Layout, server: str) -> None:
     if layout.agent_config.exists():
         known = load_config(layout.agent_config).server
         if known != server:
-            raise BootstrapError(f"this server is already {known} and cannot become {server}")
+            raise BootstrapError(f"this server is already named {known} and cannot become {server}")

@@ -57,7 +57,7 @@ async def read(store: Store, keys: Keys) -> tuple[KeyPlan, int]:
 
 
 async def write(store: Store, keys: Keys, known: tuple[KeyPlan, int], **changes: Any) -> None:
-    """Change the plan that `read` returned. Raises `BootstrapError` if it has changed since."""
+    """Store a changed key plan. Raises `BootstrapError` if it was modified since `read`."""
     plan, revision = known
     changes |= {"store_id": store.store_id, "nonce": secrets.token_hex(8)}
     put = Put(keys.key_plan, plan.model_copy(update=changes).to_bytes())

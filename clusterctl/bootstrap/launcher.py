@@ -90,7 +90,7 @@ def _flag(name: str | None, key: str, value: object) -> str:
     # Older releases take one name, so a list of them would match no member.
     is_too_many = key == "allowed-hostname" and len(values) > 1
     if name is None or is_too_many or not values or not all(_is_scalar(each) for each in values):
-        raise ValueError(f"no flag is known for the key {key!r} with this value")
+        raise ValueError(f"no etcd flag is known for the setting {key!r} with this value")
     return f"--{name}={','.join(v if isinstance(v, str) else json.dumps(v) for v in values)}"
 
 

@@ -1,4 +1,4 @@
-"""Finds the process of this server's etcd member, and has its supervisor start it again."""
+"""Finds the process of this server's etcd member, and restarts it through its supervisor."""
 
 import os
 import signal
@@ -32,7 +32,7 @@ def _is_member(process: Path, config: Path) -> bool:
 
 
 def restart(layout: Layout) -> set[int]:
-    """Start restarting etcd, and return the ids of the old processes. Raises `BootstrapError`."""
+    """Trigger a restart of etcd, and return the old process ids. Raises `BootstrapError`."""
     old = running(layout)
     if layout == Layout() and units.are_installed():
         units.restart([units.ETCD])

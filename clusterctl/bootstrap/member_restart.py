@@ -126,8 +126,8 @@ class _Step:
             if not await self._restart():
                 await self._undo()
                 raise BootstrapError(
-                    f"etcd did not come back within {BACK_S:.0f} s, and has its former "
-                    "configuration again; see `journalctl -u clusterctl-etcd`"
+                    f"etcd did not come back within {BACK_S:.0f} s, so its former configuration "
+                    "was restored; see `journalctl -u clusterctl-etcd`"
                 )
             layout.etcd_before_restart.unlink(missing_ok=True)
             if set(certificates.trusted(layout)) != loaded:
@@ -167,8 +167,8 @@ class _Step:
         if allow_outage:
             return ""
         return (
-            "a store of fewer than 3 members is down meanwhile; accept this outage with "
-            "--allow-outage"
+            "a store of fewer than 3 members is unavailable during the restart; accept this "
+            "outage with --allow-outage"
         )
 
     async def _settled_voters(self) -> dict[str, bool]:

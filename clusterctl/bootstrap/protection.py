@@ -113,7 +113,8 @@ async def reset_files_key(connection: Connection, *, confirmed: bool) -> list[st
     is_lost = found is not None and Protection.from_bytes(found.value).files_key not in known
     if not (lost or is_lost):
         text = (
-            "refused: no key is lost. If a server lacks a key, copy cluster.key from another server"
+            "refused: the encryption keys are not lost. If a server lacks a key, copy cluster.key "
+            "from another server"
         )
         raise Failure(text, ExitCode.REFUSED)
     if lost and not confirmed:

@@ -85,7 +85,7 @@ def interrupted(layout: Layout) -> Export | None:
 
 
 async def check_again(layout: Layout, found: Export, lost: Collection[str]) -> None:
-    """Refuse to finish an interrupted attempt if a lost server is back. Raises `Failure`."""
+    """Raise `Failure` if a server declared lost has returned since the interrupted recovery."""
     if set(lost) != set(found.lost):
         names = ",".join(sorted(found.lost))
         raise Failure(f"--lost: expected {names}, as in the interrupted attempt", ExitCode.USAGE)

@@ -1,4 +1,4 @@
-"""Shows how long the certificates of a server are valid, and renews them.
+"""Reports when a server's certificates expire, and renews them.
 
 Used by commands/cert.py and the enrolment service.
 
@@ -213,7 +213,7 @@ def _canonical(body: Mapping[str, Any]) -> bytes:
 
 
 def make_ask(layout: Layout, server: str, what: str, **more: Any) -> dict[str, Any]:
-    """Return a request in this server's name, signed with its agent's key."""
+    """Return a request to the enrolment service, signed with this server's agent key."""
     key = certificates.stored_key(layout, "agent")
     return sign_request(key, {"ask": what, "server": server, **more})
 

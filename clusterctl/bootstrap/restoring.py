@@ -241,7 +241,7 @@ async def restore(todo: Plan, wait_s: float, tell: Callable[[str], None]) -> int
     if installed:
         units.start([units.ETCD])
     else:
-        tell("waiting for etcd, started by a supervisor on this server")
+        tell("waiting for this server's supervisor to start etcd")
     count = await fill(todo, wait_s)
     if installed:
         units.start([units.AGENT, units.ENROLMENT])
@@ -250,7 +250,7 @@ async def restore(todo: Plan, wait_s: float, tell: Callable[[str], None]) -> int
 
 
 def require_stopped(layout: Layout) -> None:
-    """Raise `BootstrapError` if this server's member runs."""
+    """Raise `BootstrapError` if this server's etcd member is running."""
     ports = read_facts(layout.cluster_facts).ports
     try:
         require_free((*_addresses(layout), etcd_member.LOOPBACK), ports)

@@ -144,23 +144,23 @@ class Rotation:
                 text = f"refused: {layout.cluster_key} is intact, or was fetched just now"
                 raise Failure(text, ExitCode.REFUSED, "clusterctl doctor")
             if pause_name(CLUSTER) not in view.records.pauses:
-                text = "refused: heartbeats are interrupted until every server has the new key"
+                text = "refused: heartbeats would be interrupted until every server has the new key"
                 raise Failure(text, ExitCode.REFUSED, "clusterctl pause --now")
             keys = [secrets.token_hex(32)]
             await self._write(view, heartbeats=tuple(cluster_key.names(keys)))
             cluster_key.write_keys(layout, keys)
 
     async def begin(self, view: View) -> Waiting | None:
-        """Make a new CA, and have all servers trust it. The old CA's key is not needed."""
+        """Create a new CA, and tell all servers to trust it. The old CA's key is not needed."""
         layout, sessions = self._layout, view.records.sessions
         # Agents before 0.3.0 have no vocabulary. They would reserve disks under another key.
         old = tuple(s for s in view.servers if s not in sessions or not sessions[s].vocabulary)
         if old:
             return Waiting(
-                "no agent of this version is running on", old, passes=False, then=UPGRADE
+                "these servers run no agent of this version", old, passes=False, then=UPGRADE
             )
         if silent := view.lacking(lambda _: True):
-            return Waiting("no keys are reported by", silent)
+            return Waiting("these servers have not reported their keys", silent)
         departures = await departed.marks(self._store, self._keys)
         async with upkeep.locked(layout):
             present = certificates.to_pem(next(iter(certificates.trusted(layout).values())))
@@ -181,7 +181,7 @@ class Rotation:
             return await self._replace_heartbeat_key(view)
         wanted = certificates.by_fingerprint(view.plan.authorities.encode())
         if late := view.lacking(lambda report: report.trusts == tuple(wanted)):
-            return Waiting("the new list of CAs is not yet on", late)
+            return Waiting("these servers do not have the new list of CAs yet", late)
         pems = {name: certificates.to_pem(each).decode() for name, each in wanted.items()}
         if view.plan.stage is Stage.TRUST:
             return await self._begin_signing(view, pems)
@@ -195,7 +195,7 @@ class Rotation:
         if new not in held and view.lacking(lambda report: new in report.holds) == view.servers:
             return await self.begin(view)  # its key was lost with the server that made it
         if late := view.lacking(lambda report: new in report.holds or not report.wants_ca_key):
-            return Waiting("the new CA key is not yet on", late)
+            return Waiting("these servers do not have the new CA key yet", late)
         if new not in held:
             raise BootstrapError(certificates.NO_CA_KEY)
         key = certificates.stored_key(self._layout, "agent").public_key()
@@ -210,7 +210,7 @@ class Rotation:
     async def _drop_old(self, view: View, pems: Mapping[str, str]) -> Waiting | None:
         new = next(iter(pems))
         if late := view.lacking(lambda report: report.signed_by == (new,)):
-            return Waiting("certificates of the old CA are still in use on", late)
+            return Waiting("these servers still use certificates of the old CA", late)
         await self._write(view, stage=Stage.DROP, authorities=pems[new])
         return None
 
@@ -227,7 +227,7 @@ class Rotation:
     async def _replace_heartbeat_key(self, view: View) -> Waiting | None:
         names = cluster_key.names(cluster_key.read_keys(self._layout))
         if late := cluster_key.behind(names, view.heartbeat_keys()):
-            return Waiting("the current heartbeat keys are not yet in use on", tuple(late))
+            return Waiting("these servers do not use the current heartbeat keys yet", tuple(late))
         if set(names) & set(view.plan.retired):
             await self.exchange_heartbeat_key(view)
         else:
@@ -237,7 +237,7 @@ class Rotation:
         return None
 
     async def _probe(self, view: View, certificate: Path, *, accepted: bool) -> Waiting | None:
-        """Check that every member accepts the certificate, or that every member refuses it."""
+        """Check that all etcd members accept the certificate or, without `accepted`, refuse it."""
         layout, silent, stale = self._layout, [], []
         for member in sorted(view.members, key=lambda each: each.name):
             if not member.name:
@@ -252,9 +252,9 @@ class Rotation:
             else:
                 silent.append(member.name)
         if silent:
-            return Waiting("the store member does not answer on", tuple(silent))
+            return Waiting("etcd does not answer on these servers", tuple(silent))
         if stale:
-            return Waiting("the store member must be restarted on", tuple(stale), passes=False)
+            return Waiting("etcd must be restarted on these servers", tuple(stale), passes=False)
         return None
 
     async def _write(self, view: View, **changes: object) -> None:
@@ -263,7 +263,7 @@ class Rotation:
 
 @asynccontextmanager
 async def opened(layout: Layout) -> AsyncIterator[Rotation]:
-    """Connect with the certificates that this server has now."""
+    """Yield a `Rotation` that is connected with this server's current certificates."""
     config = load_config(layout.agent_config)
     store = open_store(layout, config.cluster, config.endpoints, patient=True)
     admin = open_admin(layout, config.endpoints)
@@ -297,7 +297,8 @@ async def rotate_ca(layout: Layout, said: str | None, wait_s: float) -> None:
                 waiting = await rotation.begin(view)
             else:
                 text = (
-                    "refused: no rotation is in progress. To begin one, repeat the cluster's name"
+                    "refused: no rotation is in progress. To begin one, confirm it with the "
+                    "cluster's name"
                 )
                 raise Failure(text, ExitCode.REFUSED, f"--yes-i-mean {cluster}")
         if waiting is None:

@@ -27,7 +27,7 @@ class StoreLead:
         self._seen = 0
 
     async def run(self) -> None:
-        """Check the leadership periodically, forever."""
+        """Check periodically whether etcd leadership should be transferred. Never returns."""
         while True:
             await asyncio.sleep(LOOK_EVERY_S)
             try:

@@ -135,7 +135,7 @@ def next_life(
 
 
 async def confirm_restore(connection: Connection, life: StoreLife) -> None:
-    """Store the record, and delete all requests from before the restore. Raises `Failure` (4)."""
+    """Store the new generation, and delete pre-restore requests. Raises `Failure` (4)."""
     keys, store = connection.keys, connection.store
     found = await store.get(keys.store_life)
     stale = [Delete(keys.run + part, prefix=True) for part in STALE_PREFIXES]

@@ -28,7 +28,7 @@ CALL_TIMEOUT_S = 30.0
 
 
 def are_installed() -> bool:
-    """Return whether systemd runs here and knows our units."""
+    """Return whether systemd runs here and the clusterctl units are installed."""
     return SYSTEMD_RUNS.is_dir() and any(
         (directory / AGENT).exists() for directory in UNIT_DIRECTORIES
     )

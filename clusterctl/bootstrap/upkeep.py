@@ -46,7 +46,7 @@ log = logging.getLogger("enrolment")
 
 @dataclass(slots=True)
 class Outcome:
-    """What one maintenance pass has changed, and what it could not do."""
+    """The changes and failures of one update of this server's keys and certificates."""
 
     heartbeat_key: bool = False
     ca_key: bool = False
@@ -170,7 +170,7 @@ async def _heartbeat_keys(
         except (ValueError, KeyError, TypeError) as error:
             raise BootstrapError("the enrolment service sent no cluster key") from error
         if not names or (wanted and names != wanted):
-            raise BootstrapError("it does not have the new key yet")
+            raise BootstrapError("that server does not have the new key yet")
         if sent != own:
             cluster_key.write_keys(layout, sent, files_keys(answer["cluster_key"]))
         return bool(sent != own)
@@ -190,7 +190,7 @@ async def _ca_keys(layout: Layout, config: AgentConfig, plan: KeyPlan) -> bool:
     def accept(answer: Mapping[str, Any]) -> bool:
         certificates.keep_keys(layout, [str(each).encode() for each in answer.get("ca_keys", ())])
         if needed not in describe(layout, config.server).holds:
-            raise BootstrapError("it does not have the new key yet")
+            raise BootstrapError("that server does not have the new key yet")
         return True
 
     ask = _ask(layout, config, "ca-key")
@@ -252,7 +252,7 @@ async def register(layout: Layout, config: AgentConfig) -> None:
 
 
 async def once(layout: Layout) -> Outcome:
-    """Run one maintenance pass for a command. Raises `StoreError` and `BootstrapError`."""
+    """Update the keys and certificates once. Raises `StoreError` and `BootstrapError`."""
     config = load_config(layout.agent_config)
     store = open_store(layout, config.cluster, config.endpoints, "agent", patient=True)
     try:
@@ -294,7 +294,7 @@ class Upkeep:
         self._settled: object = None  # what the last check of the keys without a problem rested on
 
     async def run(self) -> None:
-        """Run until cancelled."""
+        """Keep this server's endpoints, keys and certificates up to date until cancelled."""
         layout = self._layout
         while True:
             opened = file_state(layout)
@@ -321,11 +321,11 @@ class Upkeep:
                 await register(layout, config)
                 self._registered = True
         except (StoreError, BootstrapError, OSError) as error:
-            problems.append(f"the store's members are not known: {error}")
+            problems.append(f"the store's members could not be listed: {error}")
         try:
             problems += await self.check_keys(config, store)
         except (StoreError, BootstrapError, OSError) as error:
-            problems.append(f"the keys were not checked: {error}")
+            problems.append(f"this server's keys could not be checked: {error}")
         return problems
 
     async def check_keys(self, config: AgentConfig, store: Store) -> list[str]:

@@ -139,7 +139,7 @@ class BmcSimulator:
         self._launch_prefix = tuple(launch_prefix)
         for text in (server, address, user, password):
             if '"' in text or "\n" in text:
-                raise BmcError("ipmi_sim takes no quotes or line breaks in names and passwords")
+                raise BmcError("ipmi_sim accepts no quotes or line breaks in names and passwords")
 
     def mode(self) -> BmcMode:
         """Return the BMC's current failure mode."""
@@ -169,7 +169,7 @@ class BmcSimulator:
                 await self.stop()
                 log = (self._directory / "log").read_text(errors="replace").strip()[-300:]
                 raise BmcError(
-                    f"the BMC of {self._server} did not start: {log or 'no reason said'}"
+                    f"the BMC of {self._server} did not start: {log or 'no reason given'}"
                 )
             await asyncio.sleep(_POLL_S)
         if self.mode() is BmcMode.DEAD:

@@ -47,11 +47,11 @@ def boot(lab: plan.Plan, node: plan.Node) -> int:
     os.close(to_board)
     os.close(from_board)
     with os.fdopen(from_init) as answers, os.fdopen(to_init, "w") as go:
-        pid = int(_answer(answers, "its namespaces cannot be made"))
+        pid = int(_answer(answers, "the server's namespaces cannot be created"))
         links.plug_cables(lab, node, pid)
         go.write("go\n")
         go.flush()
-        boot_id, _, leader = _answer(answers, "its init ended while booting").partition(" ")
+        boot_id, _, leader = _answer(answers, "the server's init exited during boot").partition(" ")
     pid = int(leader or pid)
     start = kernel.process_start(pid) or 0
     power.write(directory, power.Power(on=True, init=pid, start=start, boot_id=boot_id))

@@ -25,7 +25,7 @@ log = logging.getLogger("lab")
 
 
 class Daemon:
-    """Holds the BMC simulators of one lab and their modes, its watchdogs and its serial line."""
+    """Manages the simulated hardware of one lab: its BMCs, watchdogs and serial line."""
 
     def __init__(self, lab: plan.Plan) -> None:
         self._simulators = {node.name: _simulator(lab, node) for node in lab.servers}
@@ -43,7 +43,7 @@ class Daemon:
             self._line.join()
 
     async def watch(self) -> None:
-        """Power off the servers that do not feed their watchdogs. Never returns."""
+        """Power off each lab server whose watchdog timer expires. Never returns."""
         await asyncio.gather(*(watchdog.run() for watchdog in self._watchdogs))
 
     async def stop(self) -> None:

@@ -52,7 +52,8 @@ def remove_files(directory: Path) -> None:
     present = [name for name in MADE if (directory / name).exists()]
     if present and not (directory / MARKER).exists():
         raise plan.LabError(
-            f"{directory} has a directory {present[0]!r} that is not a lab's: choose another --dir"
+            f"{directory} has a directory {present[0]!r} that was not created by a lab: choose "
+            "another --dir"
         )
     for name in present:
         shutil.rmtree(directory / name, onerror=_gone_is_fine)
@@ -70,7 +71,7 @@ def _kill(cgroup: Path) -> None:
         while "populated 1" in (cgroup / "cgroup.events").read_text():
             (cgroup / "cgroup.kill").write_text("1")
             if time.monotonic() > deadline:
-                raise plan.LabError(f"processes in {cgroup} do not die")
+                raise plan.LabError(f"the processes in {cgroup} did not exit after being killed")
             time.sleep(0.005)
     except FileNotFoundError:
         return

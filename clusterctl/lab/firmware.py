@@ -42,7 +42,7 @@ def main(arguments: Sequence[str]) -> NoReturn:
 
 
 def write_boot_id(boot_id: str) -> None:
-    """Write the id of this boot where the agent looks for it."""
+    """Write the simulated boot id to the file from which the agent reads it."""
     run = Path("/run/clusterctl")
     run.mkdir(mode=0o700)
     (run / "boot-id").write_text(boot_id + "\n")

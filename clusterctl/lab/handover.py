@@ -32,7 +32,7 @@ def hand_over(lab: plan.Plan, report: Callable[[str], None]) -> None:
             check=False,
         )
     except subprocess.TimeoutExpired:
-        raise plan.LabError(f"apply of {specs}: no answer in {APPLY_TIMEOUT_S:.0f} s") from None
+        raise plan.LabError(f"applying {specs} took longer than {APPLY_TIMEOUT_S:.0f} s") from None
     if done.returncode:
         raise plan.LabError(f"apply of {specs}: {(done.stderr or done.stdout).strip()[-2000:]}")
     report(f"applied {specs}")
@@ -94,7 +94,7 @@ spec:
 
 
 def farewell(lab: plan.Plan, *, detached: bool, bare: bool) -> str:
-    """Return the text that says what to type next."""
+    """Return the closing message of `lab up`, which suggests the next commands."""
     end = f"clusterctl lab down --dir {lab.directory}" if detached else "Ctrl-C"
     if bare:
         first = lab.servers[0]

@@ -63,7 +63,7 @@ def main(lab: plan.Plan, node: plan.Node, from_board: int, to_board: int) -> NoR
     """Boot the server and supervise its programs. Never returns; a failure is a crash."""
     try:
         if os.read(from_board, 3) != b"go\n":
-            raise OSError("the board went away")
+            raise OSError("the lab server's board process has exited")
         keys = _mounts(lab, node)
         set_up_network(lab, node)
         kernel.keep_clock()
@@ -200,7 +200,7 @@ def set_up_network(lab: plan.Plan, node: plan.Node) -> None:
 
 
 def _supervise(services: list[Service], environ: dict[str, str], sysrq: int) -> NoReturn:
-    """Keep the services running, reap orphans, obey the SysRq key. Never returns."""
+    """Restart services that exit, reap orphans, and handle SysRq requests. Never returns."""
     wake_read, wake_write = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
     signal.set_wakeup_fd(wake_write, warn_on_full_buffer=False)
     signal.signal(signal.SIGCHLD, lambda *_: None)

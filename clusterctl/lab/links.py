@@ -1,4 +1,4 @@
-"""Makes the bridges and virtual cables of a lab, with iproute2.
+"""Creates the bridges and veth pairs of a lab with iproute2.
 
 Standard library only. Used by the daemon (bridges), the board (cables) and init (addresses).
 """
@@ -13,7 +13,7 @@ SETUP_TIMEOUT_S = 15.0
 
 
 def build_networks(lab: plan.Plan) -> None:
-    """Make the bridges and the addresses of the BMCs in the lab's own network namespace."""
+    """Create the bridges and the BMC addresses in the lab's own network namespace."""
     lines = ["link set lo up"]
     for network in plan.NETWORKS:
         address = plan.mac(lab.index, network, 255, 0)
@@ -50,7 +50,7 @@ def host_port(network: str) -> str:
 
 
 def pause_table(node: plan.Node) -> str:
-    """Return the name of the nftables table that silences a paused server."""
+    """Return the name of the nftables table that drops a frozen server's packets."""
     return f"clusterctl-pause-{node.name}"
 
 

@@ -56,7 +56,7 @@ def run(lab: plan.Plan, node: plan.Node, from_board: int, to_board: int) -> Endi
     kernel.unshare(kernel.CLONE_NEWNS | kernel.CLONE_NEWNET)
     os.write(to_board, f"{os.getpid()}\n".encode())
     if os.read(from_board, 3) != b"go\n":
-        raise OSError("the board went away")
+        raise OSError("the lab server's board process has exited")
     os.close(from_board)
     init.set_up_network(lab, node)
     cgroup = os.open(lab.cgroup / node.name, os.O_PATH | os.O_CLOEXEC)  # a mount may hide it next
@@ -134,7 +134,7 @@ def _escaped(path: Path | str) -> str:
 
 
 def _leader(listener: socket.socket, nspawn: int) -> int:
-    """Return the pid of the server's process 1 as soon as nspawn tells it."""
+    """Return the pid of the server's process 1 as soon as nspawn reports it."""
     ended = os.pidfd_open(nspawn)
     try:
         while listener.fileno() in select.select([listener.fileno(), ended], [], [])[0]:
@@ -143,7 +143,7 @@ def _leader(listener: socket.socket, nspawn: int) -> int:
                     return int(line.removeprefix(LEADER))
     finally:
         os.close(ended)
-    raise OSError("systemd-nspawn ended before the server ran")
+    raise OSError("systemd-nspawn exited before the server had booted")
 
 
 def _wait(nspawn: int, server: int, keys: int, listener: socket.socket, cgroup: Path) -> Ending:

@@ -92,7 +92,7 @@ def locked(directory: Path) -> Iterator[None]:
 
 
 def off(lab: plan.Plan, node: plan.Node) -> None:
-    """Switch a server off. Raise `LabError` if it cannot be stopped."""
+    """Power a lab server off. Raise `LabError` if it cannot be stopped."""
     directory = lab.node_directory(node.name)
     with locked(directory):
         stop(lab, node)
@@ -168,13 +168,13 @@ def stop(lab: plan.Plan, node: plan.Node, file_systems: Collection[int] = ()) ->
         kernel.kill_and_wait(power.init, power.start, 0.0)
         fuse.abort(served)
     if power.init and not kernel.kill_and_wait(power.init, power.start, KILL_TIMEOUT_S):
-        raise plan.LabError(f"{node.name}: its init (pid {power.init}) does not die")
+        raise plan.LabError(f"{node.name}: its init (pid {power.init}) did not exit after SIGKILL")
     _empty_cgroup(lab.cgroup / node.name)
     for network in node.addresses:
         kernel.link_down(plan.port_name(node, network))
     loops.detach(directory, own)
     if not loops.gone(mounted, KILL_TIMEOUT_S):
-        raise plan.LabError(f"{node.name}: what it had mounted is still being written")
+        raise plan.LabError(f"{node.name}: the kernel is still writing to its file systems")
     note(directory, "stopped")
 
 
@@ -185,7 +185,7 @@ def _empty_cgroup(cgroup: Path) -> None:
         while "populated 1" in (cgroup / "cgroup.events").read_text():
             (cgroup / "cgroup.kill").write_text("1")
             if time.monotonic() > deadline:
-                raise plan.LabError(f"{cgroup}: processes do not die")
+                raise plan.LabError(f"{cgroup}: the processes did not exit after being killed")
             time.sleep(0.001)
     except FileNotFoundError:
         return  # never powered on

@@ -1,4 +1,4 @@
-"""Switches a lab server on and off, for its BMC and for `clusterctl lab`.
+"""Powers a lab server on and off, for its BMC and for `clusterctl lab`.
 
     python -S -m clusterctl.lab.switch DIRECTORY SERVER on|off|crash|reset
 
@@ -34,7 +34,7 @@ def reset(lab: plan.Plan, node: plan.Node) -> None:
 
 
 def _start_board(lab: plan.Plan, node: plan.Node) -> None:
-    """Fork the server's board, and return when its init runs. The caller holds the lock."""
+    """Fork the process that boots the server, and wait for its init. Needs the power lock."""
     from clusterctl.lab import board
 
     ready, theirs = os.pipe()

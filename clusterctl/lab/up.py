@@ -84,7 +84,7 @@ def make_plan(
         raise plan.LabError(f"--servers must be between 1 and {plan.SERVER_LIMIT}")
     for taken in ("/etc", "/var", "/run", "/proc", "/sys", "/dev", "/srv"):
         if directory.is_relative_to(taken):
-            raise plan.LabError(f"--dir cannot lie in {taken}: every server gets its own {taken}")
+            raise plan.LabError(f"--dir cannot be under {taken}: every server gets its own {taken}")
     if (directory / "lab.json").exists():
         raise plan.LabError(f"there is a lab in {directory} already: clusterctl lab down first")
     source = SOURCE
@@ -195,7 +195,7 @@ def install(lab: plan.Plan, report: Report) -> None:
         *_store_ports(lab),
     ]
     _together(lab, "cluster init", [(first, init, "")])
-    report(f"cluster {lab.name} begins on {first.name}")
+    report(f"creating cluster {lab.name} on {first.name}")
     asks = [[*program, "token", "--server", node.name, "-o", "json"] for node in others]
     made = _together(lab, "cluster token", [(first, ask, "") for ask in asks])
     joins = []
@@ -309,7 +309,7 @@ def _in_use(index: int) -> bool:
 
 
 def running_labs() -> list[Path]:
-    """Return the directories of the labs that this machine knows."""
+    """Return the directories of all labs that are registered on this machine."""
     if not INDEX_DIRECTORY.is_dir():
         return []
     owners = [Path(entry.read_text()) for entry in sorted(INDEX_DIRECTORY.iterdir())]

@@ -59,7 +59,9 @@ class LabWatchdog:
             self._deadline = float("inf")
             state = power.read(self._directory)
             if state.on and state.boot_id == self._boot:
-                log.warning("the watchdog of %s was not fed for %g s", self._server, self._timeout)
+                log.warning(
+                    "the watchdog of %s got no keepalive for %g s", self._server, self._timeout
+                )
                 await self._power_off()
 
     async def _wait(self) -> None:

@@ -70,4 +70,4 @@ async def retried(mails: Mails, spec: NotifierSpec, wall: float, lost: Report) -
 
 
 def _still_deferred(mail: DeferredMail) -> str:
-    return f"{', '.join(mail.to)}: still deferred, and no longer tried"
+    return f"{', '.join(mail.to)}: the mail server still defers the mail; retries have ended"

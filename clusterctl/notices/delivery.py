@@ -50,7 +50,7 @@ class Digest:
 
 
 def digest(waiting: Iterable[Waiting], before: Mapping[str, float], spec: NotifierSpec) -> Digest:
-    """Merge equal events, and omit those that were sent recently."""
+    """Build the next notification: merge duplicate events, and omit those sent recently."""
     told: dict[str, dict[str, float]] = {}
     for mark, wall in before.items():
         told.setdefault(mark.rsplit(" ", 2)[0], {})[mark] = wall

@@ -29,7 +29,7 @@ class ChassisLights(Outbox):
         self._asked_at: dict[str, float] = {}
 
     def take_event(self, event: EventRecord, revision: int) -> None:
-        """Ignore the event."""
+        """Ignore the event, because chassis lights follow server states instead of events."""
 
     async def _step(self) -> float | None:
         outlook, now = self._link.outlook, self._clock.now()
@@ -54,7 +54,7 @@ class ChassisLights(Outbox):
         """
         server = min(self._link.setup.servers, key=lambda name: (name <= self._me, name))
         await self._light(server, TEST_S)
-        return f"the light of {server} is on for {TEST_S} s"
+        return f"the chassis light of {server} is on for {TEST_S} s"
 
     async def _try(self, server: str, seconds: int) -> None:
         try:

@@ -1,4 +1,4 @@
-"""Delays an incident's first events, so that one notification also reports the outcome. Pure."""
+"""Delays an incident's first events, so that one notification also reports its outcome."""
 
 from collections.abc import Sequence
 
@@ -16,7 +16,7 @@ _EXPECTED_ERRORS = ("server_silent", "group_failed", "resource_start_failed", "f
 
 
 def ready_at(queue: Sequence[Waiting], spec: NotifierSpec) -> float:
-    """Return when the queue is sent, on the clock of `Waiting.seen_at`."""
+    """Return the time at which to send the queued events, on the clock of `Waiting.seen_at`."""
     first = queue[0].seen_at
     is_for_machines = spec.lamp or spec.snmp or spec.syslog or any(r.events for r in spec.routes)
     if is_for_machines or not spec.group_wait:

@@ -1,4 +1,4 @@
-"""Defines a notice, a few events that are sent together, and writes it as text and as JSON."""
+"""Defines a notification (a few events sent together), and formats it as text or JSON."""
 
 import hashlib
 from collections.abc import Iterator
@@ -110,7 +110,9 @@ class Notice:
         """Return a remark about the events that are not listed."""
         remarks = [f"{self.more} more: see `clusterctl events`."] if self.more else []
         if self.alone:
-            remarks.append(f"The store takes no events from {self.sender}; these are its own only.")
+            remarks.append(
+                f"{self.sender} cannot write to the store, and lists only its own events."
+            )
         return " ".join(remarks)
 
     @property
@@ -124,7 +126,7 @@ class Notice:
         return "\n".join((*lines, "", f"Sent by {self.sender}. {self.remark}".strip()))
 
     def lines(self) -> Iterator[tuple[Item, str]]:
-        """Yield a text for each item, for channels that send them one by one."""
+        """Yield one line for each event, for channels that send each event separately."""
         for item in self.items:
             yield item, f"{item.line} {self.remark if item is self.items[-1] else ''}".strip()
 

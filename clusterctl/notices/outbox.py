@@ -150,7 +150,7 @@ class Outbox:
         self._note(self._record.model_copy(update={"deferred": (*left, *added)}))
 
     async def _deliver(self, own: list[Waiting]) -> None:
-        """Send the queue, and the events that only this server knows."""
+        """Send the queued events, and the local events that could not be written to the store."""
         record, through = self._record, max(self._newest, self._record.through)
         found = digest((*self._queue, *own), record.told, self.spec)
         cluster = self._link.setup.config.cluster

@@ -21,7 +21,7 @@ REQUEST_LIFE_S = 60.0
 
 
 class NoticeService:
-    """All Notifiers on one server."""
+    """Runs all configured Notifiers on this server."""
 
     def __init__(self, link: AgentLink, connection: Connection) -> None:
         self._link, self._connection = link, connection
@@ -148,7 +148,7 @@ class NoticeService:
             name="test",
             server=self._me,
             at_wall=request.at_wall,
-            fields={"message": f"{request.fields['who']} is testing; nothing is wrong"},
+            fields={"message": f"{request.fields['who']} sent this test message; nothing is wrong"},
         )
         severity = Severity.WARNING if spec.lamp else Severity.INFO  # a lamp shows no info
         item = Item(event, severity, f"notifier/{outbox.name}")

@@ -75,7 +75,7 @@ class Proposal:
 
     @property
     def timing(self) -> tuple[str, ...]:
-        """Return the calculated timing rules if the Cluster itself changes."""
+        """Return the timing inequalities as text lines, if the Cluster spec changes."""
         if not any(change.ref.kind == "Cluster" for change in self.changes):
             return ()
         if self.new.cluster is None:
@@ -85,7 +85,7 @@ class Proposal:
         return timing_sums(self.new.cluster.spec.timing.resolved(), longest)
 
     def affects(self, resource: str) -> bool:
-        """Return whether the change writes this resource, or lets it run on another server."""
+        """Return whether the change modifies this resource, or lets it run on another server."""
         group = self.new.resources[resource].spec.group
         if f"Resource/{resource}" in self.texts or group not in self.old.groups:
             return True
@@ -273,7 +273,7 @@ def _text_lines(old: str, new: str) -> Iterator[tuple[str, str]]:
 
 
 def shown(value: object) -> str:
-    """Return a value on one line."""
+    """Format a field's value as a single line for a diff."""
     import json
 
     if isinstance(value, str) and "\n" in value:

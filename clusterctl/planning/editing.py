@@ -90,9 +90,7 @@ def refuse_followed(ref: Ref, item: StoredObject, records: StoredRecords) -> Non
     """Raise `Failure` (4) if the object is managed by `clusterctl sync`."""
     status = records.sync_status
     if status is not None and item.source == status.source:
-        text = clean(
-            f"{ref.short} follows {status.origin}: change it in that sync source, or override it"
-        )
+        text = clean(f"{ref.short} is synced from {status.origin}: change it there, or override it")
         raise Failure(text, ExitCode.CONFLICT, override_command(ref.short))
 
 
@@ -108,5 +106,5 @@ async def _plan_at(
 ) -> Plan:
     plan = await make_plan(connection, request, types)
     if plan.revision != stored.revision:
-        raise Conflict(f"somebody applied r{plan.revision} in between")
+        raise Conflict(f"somebody applied r{plan.revision} in the meantime")
     return plan

@@ -31,7 +31,7 @@ class Content(BaseModel, frozen=True, defer_build=True):
 
     def _read(self, path: str) -> bytes:
         if path not in self.files:
-            raise ValueError("there is no file beside this text: write the script as text")
+            raise ValueError("this spec has no directory for scripts: write the script as text")
         return self.files[path].encode()
 
 

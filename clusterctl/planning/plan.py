@@ -71,7 +71,7 @@ class Plan:
             return known
         # Groups outlive their agents, which act on the change when they come back.
         return known + tuple(
-            Impact(name, f"may stop on {owned.owner} when the agents return", stops_on=owned.owner)
+            Impact(name, f"may stop on {owned.owner} when the agents restart", stops_on=owned.owner)
             for name, owned in sorted(self.records.groups.items())
             if owned.owner
         )
@@ -84,17 +84,17 @@ class Plan:
 
     @cached_property
     def stops(self) -> tuple[ObjectRef, ...]:
-        """Return what has to be stopped before the specs may change."""
+        """Return the groups and resources that must be stopped before the plan is applied."""
         return stops_needed(self.proposal, self.records)
 
     @property
     def interrupts(self) -> bool:
-        """Return whether anything that runs would stop, if only for a moment."""
+        """Return whether the plan would stop any running group or resource, even briefly."""
         return bool(self.stops) or any(effect.stops_on for effect in self.effects)
 
     @property
     def holds(self) -> tuple[Hold, ...]:
-        """Return the consequences that need a confirmation."""
+        """Return the plan's consequences that an operator must confirm."""
         return self.admission.holds
 
     @cached_property
@@ -104,7 +104,7 @@ class Plan:
 
     @property
     def consequences(self) -> tuple[str, ...]:
-        """Return the plan's last lines, which say what needs confirmation or stays down."""
+        """Return the plan's closing lines: effects to confirm, and groups that stay down."""
         return (*(hold.text for hold in self.holds if hold.code != STAYS_DOWN), *self.stays_down)
 
     @property
@@ -175,7 +175,7 @@ async def plan_removal(
     records = await read_run(connection)
     for ref in refs:
         if str(ref) not in stored.objects:
-            raise Failure(f"{short(ref)} was removed meanwhile", ExitCode.CONFLICT)
+            raise Failure(f"{short(ref)} was removed in the meantime", ExitCode.CONFLICT)
         refuse_running_group(ref, records)
     proposal = removal(stored, types, refs, cascade=cascade)
     by_source = {stored.objects[str(ref)].source: ref for ref in sorted(proposal.removed)}
@@ -236,7 +236,10 @@ def require_agreed(plan: Plan, agreed: Collection[tuple[str, ...]]) -> None:
     known = set(agreed)
     for effect in plan.effects:
         if not interruptions([effect]) <= known:
-            raise stale(f"the cluster has changed, and now group/{effect.group}: {effect.text}")
+            raise stale(
+                f"the cluster has changed, and the plan has a new effect on group/{effect.group}: "
+                f"{effect.text}"
+            )
 
 
 def stale(why: str) -> Failure:

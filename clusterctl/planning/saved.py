@@ -109,7 +109,7 @@ async def plan_again(connection: Connection, saved: SavedPlan, types: TypeCatalo
     if stored.revision != saved.revision:
         raise stale(f"it was made at r{saved.revision}, and the specs are at r{stored.revision}")
     if _digest(stored) != saved.base:
-        raise stale(f"r{saved.revision} of this store has different specs from those in the plan")
+        raise stale(f"r{saved.revision} of this store has different specs from the plan's base")
     objects = {
         name: StoredObject(text, saved.source, "", saved.files.get(name, {}))
         for name, text in saved.texts.items()

@@ -32,7 +32,7 @@ def answered(recipe: RecipeCommand, answers: Mapping[str, str], facts: Facts) ->
     Raises `Failure` (2).
     """
     if any(len(text) > MAX_ANSWER_LENGTH for text in answers.values()):
-        raise Failure(f"a field holds at most {MAX_ANSWER_LENGTH} characters", ExitCode.USAGE)
+        raise Failure(f"a form field holds at most {MAX_ANSWER_LENGTH} characters", ExitCode.USAGE)
     words = []
     for option in (one for one in recipe.questions if isinstance(one, click.Option)):
         text = answers.get(option.name or "", "").strip()

@@ -1,4 +1,4 @@
-"""The disk of a recipe with data: mirrored between two servers, or shared by all of them."""
+"""Generates the data disk of a recipe: mirrored between two servers, or shared by all."""
 
 import functools
 from dataclasses import dataclass
@@ -27,12 +27,12 @@ _SIZE = "10GiB"
 _PORT = 7788
 # One text for a new mirror and for one that exists, so that a second `create` changes nothing.
 _WHY_DRBD = (
-    "DRBD mirrors in the kernel. "
-    "It gives up growing, volumes, hybrid disks, TLS, compression and several "
-    "networks. Writes in `mode: async` wait for a round trip. A replaced owner with waiting writes "
-    "resets its server. If the standby loses its disk, writes are answered until the agent "
-    "notices: they are lost if the owner fails in that moment, too. For the engine without these "
-    "limits use `--engine own`, or write `own` here, before the first apply."
+    "DRBD mirrors in the kernel. It does not support enlarging the disk, volumes, hybrid disks, "
+    "TLS, compression or several networks. Writes in `mode: async` wait for a round trip. An "
+    "owner that is replaced while it has pending writes resets its server. If the standby loses "
+    "its disk, writes are acknowledged until the agent notices; they are lost if the owner also "
+    "fails in that time. For the engine without these limits use `--engine own`, or write `own` "
+    "here, before the first apply."
 )
 
 
@@ -55,19 +55,21 @@ class Disk:
         from clusterctl.recipes._mirror_defaults import connection, has_drbd
 
         common = {"mountPoint": mount_point, "formatConsent": "first-build"}
-        notes = {"formatConsent": "The file system is made once, and only if the disk is blank."}
+        notes = {"formatConsent": "The file system is created once, and only if the disk is blank."}
         name = basics.named("disk")
         head = {"group": basics.name}
         if self.shared:
             spec: dict[str, Any] = {**head, "type": "shared-disk", "device": self.shared, **common}
-            return Piece("Resource", name, spec, f"{about} Every server sees this disk.", notes)
+            return Piece("Resource", name, spec, f"{about} All servers share this disk.", notes)
         path = self.mirror or f"/var/lib/clusterctl/{basics.name}.img"
         place = "device" if path.startswith("/dev/") else "file"
         if place == "file":
-            notes[place] = "A block device is faster: `device: /dev/vg0/data`, the same on both."
-        notes["port"] = "Each mirror of the cluster needs its own."
-        notes["networks"] = "Best first. The clients' network is used when the others fail."
-        notes["encryption"] = "The data may cross the clients' network. `none` saves CPU time."
+            notes[place] = "A block device is faster: `device: /dev/vg0/data` on both servers."
+        notes["port"] = "Each mirror of the cluster needs its own port."
+        notes["networks"] = (
+            "In order of preference. The clients' network is used if the others fail."
+        )
+        notes["encryption"] = "Replication may use the clients' network. `none` saves CPU time."
         engine = self.engine
         if engine is None and has_drbd(basics.facts(), name):
             engine = "drbd"
@@ -84,7 +86,7 @@ class Disk:
             "startTimeout": "1m",
             "stopTimeout": "1m",
         }
-        return Piece("Resource", name, spec, f"{about} Both servers have all of it.", notes)
+        return Piece("Resource", name, spec, f"{about} Both servers have a complete copy.", notes)
 
 
 def _size(text: str) -> str:

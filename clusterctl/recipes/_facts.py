@@ -75,7 +75,7 @@ class Facts:
             if answers.get(server, {}).keys() >= set(names)
         }
         if silent := [server for server in wanted if server not in found]:
-            self.note(f"{' and '.join(silent)} did not say {about}")
+            self.note(f"{' and '.join(silent)} did not report {about}")
         return found
 
 
@@ -89,7 +89,7 @@ def facts_of(cli: CliContext) -> Facts:
         cluster = asyncio.run(_read(cli, types))
     except _FAILURES as error:
         reason = str(error).partition("\n")[0] or f"no answer within {ASK_S:g} s"
-        _note(f"the cluster could not be asked ({reason}), so the defaults are used")
+        _note(f"the cluster could not be queried ({reason}), so the defaults are used")
         return Facts(types)
 
     def ask(resources: Sequence[Resource]) -> Answers:

@@ -17,7 +17,7 @@ _PORTS_TRIED = 4
 
 
 def has_drbd(facts: Facts, name: str) -> bool:
-    """Return whether the mirror of this name has or had DRBD as its engine."""
+    """Return whether the existing or deleted mirror with this name uses the DRBD engine."""
     return engine_of(name, facts.specs, facts.mirrors) == "drbd"
 
 

@@ -92,7 +92,7 @@ class Basics:
         return Piece("Resource", self.named(what), spec, about, notes or {})
 
     def config(self, path: str, *exclude: str) -> Piece:
-        """Return the resource that keeps a file or folder equal on all servers."""
+        """Return the resource that synchronises a configuration file or folder between servers."""
         entry = {"path": path, **({"exclude": list(exclude)} if exclude else {})}
         spec = {"group": self.name, "type": "config-sync", "paths": [entry]}
         return Piece("Resource", self.named("config"), spec, _CONFIG)
@@ -110,11 +110,14 @@ class Basics:
 
 
 _CONFIG = (
-    "Keeps the configuration equal: edit it on the server that runs the group. The server of the "
-    "first start provides it. Another server gets it when the group starts there; files of its "
-    "own that differ are first saved in /var/lib/clusterctl/replaced, and `status` warns."
+    "Synchronises the configuration between the servers: edit it on the server that runs the "
+    "group. The server on which the group first starts provides the initial version. Another "
+    "server gets it when the group starts there; files of its own that differ are first saved in "
+    "/var/lib/clusterctl/replaced, and `status` warns."
 )
-_ONLY_REPORTS = "It only reports: a restart or failover would meet the same configuration."
+_ONLY_REPORTS = (
+    "This monitor only reports failures: a restart or failover would use the same configuration."
+)
 _PREFERRED = "The preferred server comes first."
 _ANY_SERVER = (
     "Every server of the cluster may run this group. To choose some, the preferred one first, "

@@ -1,4 +1,4 @@
-"""One or more systemd services with a floating IP address."""
+"""Generates a group of one or more systemd services with a floating IP address."""
 
 import re
 
@@ -23,7 +23,9 @@ def command(basics: Basics, units: tuple[str, ...]) -> Recipe:
     clusterctl create group web --service nginx --address 10.0.0.9/24
     """
     if not units and not basics.address:
-        raise click.UsageError("say what the group runs: --service UNIT, --address ADDRESS or both")
+        raise click.UsageError(
+            "name what the group runs: --service UNIT, --address ADDRESS or both"
+        )
     pieces = basics.group_and_address()
     pieces += [_service(basics, unit) for unit in dict.fromkeys(units)]
     runs = " and ".join(filter(None, [", ".join(units), basics.host]))
@@ -41,5 +43,5 @@ def _service(basics: Basics, unit: str) -> Piece:
 def _steps(units: tuple[str, ...]) -> tuple[Step, ...]:
     if not units:
         return ()
-    text = "Install what the group runs. Let only the cluster start it, not the boot:"
+    text = "Install the group's software. The cluster starts it, so disable it at boot:"
     return (Step(text, (f"systemctl disable --now {' '.join(units)}",)),)

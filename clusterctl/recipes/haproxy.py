@@ -1,4 +1,4 @@
-"""HAProxy with a floating IP address."""
+"""Generates a group that runs HAProxy with a floating IP address."""
 
 import click
 
@@ -26,7 +26,7 @@ def command(basics: Basics, port: int) -> Recipe:
             basics.group(),
             basics.floating_ip(),
             basics.config("/etc/haproxy", "*.dpkg-*"),
-            basics.service("haproxy.service", "proxy", "HAProxy, as systemd runs it."),
+            basics.service("haproxy.service", "proxy", "The systemd service of HAProxy."),
             Piece(
                 "Monitor",
                 basics.named("answers"),
@@ -38,10 +38,11 @@ def command(basics: Basics, port: int) -> Recipe:
                     "interval": "5s",
                     "timeout": "3s",
                 },
-                "systemd says that HAProxy runs; this monitor says that it answers.",
+                "Checks that HAProxy answers requests; systemd only knows that it runs.",
                 {
-                    "expectStatus": "Also 503: without backends HAProxy would do no better on "
-                    "another server."
+                    "expectStatus": (
+                        "503 counts as healthy: a failover would not restore missing backends."
+                    )
                 },
             ),
         ),
@@ -51,11 +52,12 @@ def command(basics: Basics, port: int) -> Recipe:
 def _steps(basics: Basics, port: int) -> tuple[Step, ...]:
     return (
         Step(
-            "Install HAProxy. Let only the cluster start it, not the boot:",
+            "Install HAProxy. The cluster starts it, so disable it at boot:",
             ("apt-get install haproxy", "systemctl disable --now haproxy"),
         ),
         Step(
-            "Write the same /etc/haproxy/haproxy.cfg everywhere, with a frontend at the address:",
+            "Write the same /etc/haproxy/haproxy.cfg on every server, with a frontend on the "
+            "floating address:",
             (
                 "frontend web",
                 "    mode http",

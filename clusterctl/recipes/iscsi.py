@@ -1,4 +1,4 @@
-"""A disk for other machines over iSCSI, served by tgt."""
+"""Generates a group that exports a disk to other machines over iSCSI, using tgt."""
 
 from clusterctl.recipes._disk import Disk, with_disk
 from clusterctl.recipes._recipe import Basics, Piece, Recipe, Step, recipe
@@ -38,7 +38,7 @@ def command(basics: Basics, disk: Disk) -> Recipe:
         (
             basics.group(),
             basics.floating_ip(),
-            disk.piece(basics, mount, "What is served lies on it as a file."),
+            disk.piece(basics, mount, "This disk holds the file that backs the iSCSI LUN."),
             config,
             Piece(
                 "Resource",
@@ -49,17 +49,17 @@ def command(basics: Basics, disk: Disk) -> Recipe:
                     "dependsOn": [basics.named("disk"), config.name],
                     "start": {"text": script},
                 },
-                "Checks the settings, and makes that file at the very first start.",
+                "Checks the settings, and creates the LUN's backing file at the first start.",
             ),
             basics.service(
                 "tgt.service",
                 "target",
-                "The target, as systemd runs it.",
+                "The systemd service of the iSCSI target.",
                 dependsOn=[basics.named("address"), basics.named("disk"), first],
             ),
             basics.client_probe(
                 basics.named("target"),
-                "Says that the target listens at the address.",
+                "Checks that the iSCSI target listens on the floating address.",
                 type="tcp",
                 addresses=[basics.host],
                 port=3260,
@@ -71,13 +71,13 @@ def command(basics: Basics, disk: Disk) -> Recipe:
 def _steps(basics: Basics, mount: str) -> tuple[Step, ...]:
     return (
         Step(
-            "Install tgt. Let only the cluster start it, not the boot:",
+            "Install tgt. The cluster starts it, so disable it at boot:",
             ("apt-get install tgt", "systemctl disable --now tgt"),
         ),
         Step(
-            f"Write the same /etc/tgt/conf.d/{basics.name}.conf everywhere. Passwords belong here, "
-            "too (incominguser), with mode 0600. With a write cache, a failover would lose data "
-            "that clients take for written:",
+            f"Write the same /etc/tgt/conf.d/{basics.name}.conf on every server. Passwords belong "
+            "here, too (incominguser), with mode 0600. With a write cache, a failover would lose "
+            "writes that were acknowledged to clients:",
             (
                 f"<target iqn.2026-01.org.example:{basics.name}>",
                 f"    <backing-store {mount}/lun1>",

@@ -1,4 +1,4 @@
-"""MariaDB from Debian's packages, on a mirrored or shared disk."""
+"""Generates a group that runs Debian's MariaDB on a mirrored or shared disk."""
 
 from clusterctl.recipes._disk import EXISTING_DATABASE, REQUIRE_ON_DISK, Disk, with_disk
 from clusterctl.recipes._recipe import Basics, Piece, Recipe, Step, recipe
@@ -90,12 +90,12 @@ def command(basics: Basics, disk: Disk) -> Recipe:
                     "start": {"text": _FIRST_START.replace("MOUNT", mount)},
                     "startTimeout": "2m",
                 },
-                "Checks the settings, and makes an empty database at the very first start.",
+                "Checks the settings, and creates an empty database at the first start.",
             ),
             basics.service(
                 "mariadb.service",
                 "server",
-                "MariaDB, as systemd runs it.",
+                "The systemd service of MariaDB.",
                 dependsOn=[basics.named("address"), basics.named("disk"), first],
             ),
             Piece(
@@ -108,12 +108,12 @@ def command(basics: Basics, disk: Disk) -> Recipe:
                     "interval": "10s",
                     "timeout": "5s",
                 },
-                "systemd says that MariaDB runs; this monitor says that it answers.",
+                "Checks that MariaDB answers queries; systemd only knows that it runs.",
             ),
             basics.client_probe(
                 basics.named("server"),
-                "Says that MariaDB answers at the address. A refused login counts as an answer: "
-                "accounts are on the disk, and the same on each server.",
+                "Checks that MariaDB answers on the floating address. A refused login counts as "
+                "an answer: accounts are on the disk, and the same on each server.",
                 command=["mariadb-admin", "--no-defaults", *at, "-uclusterctl_probe", "ping"],
                 user="nobody",
             ),
@@ -124,11 +124,12 @@ def command(basics: Basics, disk: Disk) -> Recipe:
 def _steps(mount: str) -> tuple[Step, ...]:
     return (
         Step(
-            "Install MariaDB. Let only the cluster start it, not the boot:",
+            "Install MariaDB. The cluster starts it, so disable it at boot:",
             ("apt-get install mariadb-server", "systemctl disable --now mariadb"),
         ),
         Step(
-            "Say where the data are, and let clients in: /etc/mysql/mariadb.conf.d/90-cluster.cnf",
+            "Set the data directory, and allow remote clients, in "
+            "/etc/mysql/mariadb.conf.d/90-cluster.cnf",
             ("[mariadbd]", f"datadir = {mount}/data", "bind-address = *"),
         ),
         Step(f"The databases that are in /var/lib/mysql now are not used. {EXISTING_DATABASE}"),

@@ -1,4 +1,4 @@
-"""An NFS export on a mirrored or shared disk, served by NFS-Ganesha.
+"""Generates a group with an NFS-Ganesha export on a mirrored or shared disk.
 
 The kernel has one NFS server for each machine, with one list of clients. With a Ganesha for each
 group, several exports run side by side and move on their own.
@@ -94,19 +94,19 @@ def command(basics: Basics, disk: Disk, clients: tuple[str, ...]) -> Recipe:
         "start": {"text": script},
     }
     install = Step(
-        "Install NFS-Ganesha. Its own service would take the port on all addresses, and so would "
-        "the kernel's nfs-server:",
+        "Install NFS-Ganesha. Disable its default service and the kernel's nfs-server, which "
+        "would occupy the NFS port on all addresses:",
         ("apt-get install nfs-ganesha nfs-ganesha-vfs", "systemctl disable --now nfs-ganesha"),
     )
     return Recipe(
-        f"Group {name}: an export of NFS version 4, on one server at a time. Clients use it with "
-        f"`mount -t nfs4 {basics.url_host}:/{name} /mnt`.",
+        f"Group {name}: an NFSv4 export, on one server at a time. Clients use it with `mount -t "
+        f"nfs4 {basics.url_host}:/{name} /mnt`.",
         (install,),
         (
             basics.group(),
             basics.floating_ip(),
-            disk.piece(basics, mount, "The files, and which clients use them."),
-            Piece("Resource", basics.named("settings"), settings, "What is exported, and to whom."),
+            disk.piece(basics, mount, "The exported files and NFS client records."),
+            Piece("Resource", basics.named("settings"), settings, "The export and its clients."),
             _server(basics, run),
             _monitor(basics),
         ),
@@ -116,7 +116,7 @@ def command(basics: Basics, disk: Disk, clients: tuple[str, ...]) -> Recipe:
 def _own_network(basics: Basics) -> str:
     network = ipaddress.ip_interface(basics.address).network
     if network.num_addresses == 1:
-        raise click.UsageError("say who may use the export, such as --client 10.0.0.0/24")
+        raise click.UsageError("name the clients of the export, such as --client 10.0.0.0/24")
     return str(network)
 
 
@@ -128,7 +128,7 @@ def _server(basics: Basics, run: str) -> Piece:
         "command": ["ganesha.nfsd", "-F", "-L", "STDERR", "-f", f"{run}.conf", "-p", f"{run}.pid"],
         "startedWhen": {"port": _PORT, "address": basics.host},
     }
-    return Piece("Resource", basics.named("server"), spec, "The NFS server of this group alone.")
+    return Piece("Resource", basics.named("server"), spec, "This group's own NFS server.")
 
 
 def _monitor(basics: Basics) -> Piece:
@@ -139,4 +139,4 @@ def _monitor(basics: Basics) -> Piece:
         "interval": "10s",
         "timeout": "5s",
     }
-    return Piece("Monitor", basics.named("answers"), spec, "Says that the server answers.")
+    return Piece("Monitor", basics.named("answers"), spec, "Checks that the NFS server answers.")

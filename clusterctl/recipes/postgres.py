@@ -1,4 +1,4 @@
-"""PostgreSQL from Debian's packages, on a mirrored or shared disk."""
+"""Generates a group that runs Debian's PostgreSQL on a mirrored or shared disk."""
 
 import ipaddress
 import re
@@ -104,13 +104,13 @@ def command(basics: Basics, disk: Disk, release: int | None) -> Recipe:
                     "start": {"text": script},
                     "startTimeout": "2m",
                 },
-                "Makes an empty database at the very first start.",
-                {"cwd": "With this, `plan` and `status` name a server that lacks the release."},
+                "Creates an empty database at the first start.",
+                {"cwd": "Lets `plan` and `status` report a server that lacks this release."},
             ),
             basics.service(
                 f"postgresql@{release}-main.service",
                 "server",
-                "PostgreSQL, as systemd runs it.",
+                "The systemd service of PostgreSQL.",
                 dependsOn=[basics.named("address"), basics.named("disk"), config.name, first],
             ),
             Piece(
@@ -124,14 +124,14 @@ def command(basics: Basics, disk: Disk, release: int | None) -> Recipe:
                     "interval": "10s",
                     "timeout": "5s",
                 },
-                "systemd says that PostgreSQL runs; this monitor says that it answers.",
-                {"successExitCodes": "1: it is there, but still recovers."},
+                "Checks that PostgreSQL answers; systemd only knows that it runs.",
+                {"successExitCodes": "Exit code 1 means that PostgreSQL is still in recovery."},
             ),
             basics.client_probe(
                 server,
-                "Connects to the address, and leaves when it is asked for a password. If "
-                "pg_hba.conf names single users, databases or hosts, add a line for this probe: "
-                "it comes from the address itself.",
+                "Connects to the floating address, and disconnects when PostgreSQL asks for a "
+                "password. If pg_hba.conf names single users, databases or hosts, add a line for "
+                "this probe: it connects from the floating address.",
                 command=["sh", "-c", _ADMITS.replace("RELEASE", str(release))],
                 env={"PGHOST": basics.host, "PGUSER": "clusterctl_probe", "PGDATABASE": "postgres"},
                 user="nobody",
@@ -145,7 +145,7 @@ def _settings(release: int) -> str:
 
 
 def _release_in_use(basics: Basics, server: str) -> int | None:
-    """Return the release of a group that exists. A newer one beside it cannot read its data."""
+    """Return an existing group's PostgreSQL release, because no other can read its data."""
     unit = getattr(basics.facts().spec_of(server), "unit", "")
     found = re.fullmatch(r"postgresql@(\d+)-main\.service", unit)
     return int(found[1]) if found else None
@@ -180,7 +180,7 @@ def _steps(basics: Basics, release: int) -> tuple[Step, ...]:
     network = clients if clients.num_addresses > 1 else "NETWORK"
     return (
         Step(
-            f"Install PostgreSQL {release}. Let only the cluster start it, not the boot:",
+            f"Install PostgreSQL {release}. The cluster starts it, so disable it at boot:",
             (
                 f"apt-get install postgresql-{release}",
                 f"echo manual >{settings}/start.conf",
@@ -189,11 +189,11 @@ def _steps(basics: Basics, release: int) -> tuple[Step, ...]:
             ),
         ),
         Step(
-            "Let clients in, alike on each server:",
+            "Allow client connections, in the same way on each server:",
             (
                 f"echo \"listen_addresses = '*'\" >{settings}/conf.d/cluster.conf",
                 f"echo 'host all all {network} scram-sha-256' >>{settings}/pg_hba.conf",
             ),
         ),
-        Step(f"The disk hides the databases that are in {_HOME} now. {EXISTING_DATABASE}"),
+        Step(f"Mounting the disk hides any databases that are now in {_HOME}. {EXISTING_DATABASE}"),
     )

@@ -1,4 +1,4 @@
-"""Any program that stays in the foreground."""
+"""Generates a group that runs any program which stays in the foreground."""
 
 import shlex
 from typing import Any
@@ -31,7 +31,7 @@ def command(basics: Basics, line: str, port: int | None) -> Recipe:
     spec["command"] = shlex.split(line)
     if port:
         spec["startedWhen"] = {"port": port, "address": basics.host or "127.0.0.1"}
-    program = Piece("Resource", basics.named("program"), spec, "If it ends, it is started again.")
+    program = Piece("Resource", basics.named("program"), spec, "It is restarted if it exits.")
     return Recipe(
         f"Group {basics.name}: one program, on one server at a time.",
         (Step("Install the program."),),

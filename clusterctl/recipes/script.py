@@ -1,4 +1,4 @@
-"""A service that is controlled by a start command and a stop command."""
+"""Generates a group whose service is controlled by a start command and a stop command."""
 
 import click
 
@@ -30,10 +30,15 @@ def command(basics: Basics, start: str, stop: str, status: str | None) -> Recipe
     }
     if status:
         spec["status"] = {"text": f"#!/bin/sh\n{status}\n"}
-    notes = {"stop": "It must also succeed if nothing runs: a failed stop resets the server."}
+    notes = {
+        "stop": (
+            "The stop script must also succeed if the service is not running: a failed stop "
+            "resets the server."
+        )
+    }
     scripts = Piece("Resource", basics.named("scripts"), spec, "The scripts run as root.", notes)
     return Recipe(
         f"Group {basics.name}: your own scripts, on one server at a time.",
-        (Step("Install what the scripts call."),),
+        (Step("Install the programs that the scripts call."),),
         (*basics.group_and_address(), scripts),
     )

@@ -1,4 +1,4 @@
-"""A QEMU virtual machine with its image on a mirrored or shared disk."""
+"""Generates a group with a QEMU virtual machine whose image is on a mirrored or shared disk."""
 
 import click
 
@@ -50,8 +50,8 @@ def command(basics: Basics, disk: Disk, memory: str, image: str) -> Recipe:
         (Step(f"Put the image at {image}, and install QEMU:", ("apt-get install qemu-system",)),),
         (
             *basics.group_and_address(),
-            disk.piece(basics, mount, "The image of the machine."),
-            Piece("Resource", first, copy, "Copies the image at the very first start."),
+            disk.piece(basics, mount, "Holds the virtual machine's image."),
+            Piece("Resource", first, copy, "Copies the VM image at the first start."),
             Piece("Resource", basics.named("machine"), machine, network),
         ),
     )

@@ -1,4 +1,4 @@
-"""A web server that runs as a systemd service, with a floating IP address."""
+"""Generates a group with a web server (a systemd service) and a floating IP address."""
 
 import click
 
@@ -33,7 +33,7 @@ def command(basics: Basics, unit: str, port: int, config: str | None) -> Recipe:
     \b
     clusterctl create web shop --address 10.0.0.9/24 --service apache2
     """
-    first = "Install the web server and its pages. Let only the cluster start it, not the boot:"
+    first = "Install the web server and its pages. The cluster starts it, so disable it at boot:"
     monitor = {
         "type": "http",
         "target": f"resource/{basics.named('server')}",
@@ -44,7 +44,9 @@ def command(basics: Basics, unit: str, port: int, config: str | None) -> Recipe:
     steps = [Step(first, (f"systemctl disable --now {unit}",))]
     # Only on request: these folders often hold a server's own sites, addresses and keys.
     if not config:
-        steps.append(Step("Keep its configuration equal, or create the group with --config PATH."))
+        steps.append(
+            Step("Keep its configuration in sync, or create the group with --config PATH.")
+        )
     return Recipe(
         f"Group {basics.name}: {unit} at {basics.host}, on one server at a time.",
         tuple(steps),
@@ -52,7 +54,7 @@ def command(basics: Basics, unit: str, port: int, config: str | None) -> Recipe:
             basics.group(),
             basics.floating_ip(),
             *([basics.config(config, "*.dpkg-*")] if config else []),
-            basics.service(unit, "server", "The web server, as systemd runs it."),
-            Piece("Monitor", basics.named("answers"), monitor, "Asks as a client does."),
+            basics.service(unit, "server", "The web server's systemd service."),
+            Piece("Monitor", basics.named("answers"), monitor, "Probes the site over HTTP."),
         ),
     )

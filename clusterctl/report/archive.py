@@ -1,4 +1,4 @@
-"""Makes the files of a report, without secrets, and packs them."""
+"""Builds the files of a support report, removes their secrets, and packs them as an archive."""
 
 import io
 import json
@@ -25,7 +25,7 @@ removed.txt     where secrets were removed
 
 
 def files_of(found: Material) -> tuple[dict[str, str], int]:
-    """Return the texts by file name, and how many secrets were removed."""
+    """Return the report's file contents by name, and the number of secrets that were removed."""
     redactor = Redactor()
     # Only from specs: in a log, the word after "wrong password:" is rarely a password.
     redactor.learn([data for name, data in found.documents.items() if name.startswith("specs/")])

@@ -61,7 +61,7 @@ class Material:
 
 
 def new_material(cluster: str, since: float, until: float) -> Material:
-    """Return a report that so far has only the versions on this machine."""
+    """Return a new report that contains only the software versions of this machine."""
     found = Material(cluster, since, until)
     found.documents["versions.json"] = {
         "clusterctl": __version__,
@@ -97,7 +97,10 @@ async def collect(cli: CliContext, since: float, until: float) -> Material:
     except StoreError as error:
         if isinstance(error, Denied) or not await _this_server(found):
             raise
-        found.missing.append(f"the store and the other servers; make a report on each: {error}")
+        found.missing.append(
+            "data from the store and the other servers; run `clusterctl report` on each server: "
+            f"{error}"
+        )
     return found
 
 
@@ -111,7 +114,7 @@ async def _state(connection: Connection, cluster: ClusterState, found: Material)
         try:
             records[item.key.removeprefix(keys.root)] = json.loads(item.value)
         except ValueError:
-            found.missing.append(f"{item.key}: it is damaged")
+            found.missing.append(f"{item.key}: the record is damaged")
     for event in await read_events(connection):
         if found.since <= event.at_wall <= found.until:
             found.events[event.id] = event
@@ -148,7 +151,7 @@ def _data(stored: StoredObject) -> Any:
     try:
         data = YAML(typ="base", pure=True).load(stored.text)
     except YAMLError:
-        return "left out: it cannot be read, so its secrets cannot be found"
+        return "left out: this spec cannot be parsed, so its secrets cannot be removed"
     return {**data, "files": dict(stored.files)} if stored.files else data
 
 
@@ -171,7 +174,7 @@ async def _servers(connection: Connection, cluster: ClusterState, found: Materia
                 )
             for server, count in Counter(line.server for line in logs.lines).items():
                 if count >= MAX_LINES:
-                    found.missing.append(f"{what} on {server}: all before the last {count} lines")
+                    found.missing.append(f"{what} on {server}: lines before the last {count} lines")
             if query.topic == "events":
                 found.add_events(line.text for line in logs.lines)
             else:

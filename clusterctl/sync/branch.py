@@ -29,8 +29,8 @@ def checked_url(url: str) -> str:
     parts = urlsplit(url)
     if parts.password is not None:
         raise ValueError(
-            "every user of this machine can see a password in the address; "
-            "use a credential helper of git, or an SSH key"
+            "every user of this machine can see a password in the repository URL; use a "
+            "credential helper of git, or an SSH key"
         )
     local = parts.hostname in ("localhost", "127.0.0.1", "::1")
     if parts.scheme in ("http", "git", "ftp") and parts.netloc and not local:
@@ -119,4 +119,4 @@ class Branch:
         return await descends(self._copy, commit, ancestor)
 
     async def watch(self, changed: Callable[[], None]) -> None:
-        """Return at once, because a repository does not announce its commits."""
+        """Do nothing: a git branch cannot be watched for changes, so it is only polled."""

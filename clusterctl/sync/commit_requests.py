@@ -45,7 +45,7 @@ def _prefix(connection: Connection, syncer: str) -> str:
 
 
 def committing_syncer(records: StoredRecords) -> str:
-    """Return the elected syncer if it accepts commits, or ""."""
+    """Return the id of the active sync process if it accepts commits, or ""."""
     elected = records.sync_status.syncer if records.sync_status else ""
     return elected if elected in records.syncers and records.syncers[elected].commits else ""
 
@@ -82,7 +82,7 @@ async def answer_requests(
     types: TypeCatalogue,
     committed: Callable[[], None],
 ) -> None:
-    """Answer the requests to this syncer one after the other, until cancelled."""
+    """Handle the commit requests for this sync process one at a time, until cancelled."""
     batches = connection.store.watch(_prefix(connection, syncer))
     try:
         async for batch in batches:

@@ -91,7 +91,7 @@ def read_folder(directory: Path, types: TypeCatalogue) -> Reading:
 
 
 def edit_folder(directory: Path, edits: Edits, types: TypeCatalogue) -> None:
-    """Make the edits in a copy, and then replace the files that differ.
+    """Apply the edits to a copy of the spec folder, then replace the files that differ.
 
     Raises `NotCommitted`, `SpecError` and `OSError`.
     """
@@ -100,7 +100,7 @@ def edit_folder(directory: Path, edits: Edits, types: TypeCatalogue) -> None:
         raise NotCommitted(f"the files are not valid: {before.errors[0]}")
     for name, edit in edits.items():
         if edit.conflicts_with(Content.of(before.specs.objects.get(ObjectRef.parse(name)))):
-            raise NotCommitted(f"{short(name)} exists in another version; open it again")
+            raise NotCommitted(f"{short(name)} has changed in the files; open it again")
     with tempfile.TemporaryDirectory(prefix="clusterctl-edit-") as scratch:
         copy = Path(scratch).resolve()
         old = {str(_below(copy, name).relative_to(copy)): one for name, one in before.files.items()}
@@ -151,7 +151,7 @@ def _below(directory: Path, name: str) -> Path:
 
 
 class _Folder:
-    """The specs in a clone, or in a copy of a folder."""
+    """The editable spec files in a git clone, or in a temporary copy of a folder."""
 
     def __init__(
         self, clone: Path, below: Path, types: TypeCatalogue, *, may_be_empty: bool = False
@@ -170,7 +170,10 @@ class _Folder:
         for ref in sorted({*after.objects, *wanted.objects}):
             one, other = after.objects.get(ref), wanted.objects.get(ref)
             if not one or not other or one.model != other.model:
-                raise NotCommitted(f"{short(ref)} would change too; does it share a script?")
+                raise NotCommitted(
+                    f"{short(ref)} would change too; does it use the same script file as the "
+                    "edited object?"
+                )
 
     def _read(self) -> SpecSet:
         if self._may_be_empty:
@@ -184,7 +187,7 @@ class _Folder:
     def _edit_one(self, ref: ObjectRef, edit: Edit, before: SpecSet, wanted: SpecSet) -> None:
         item = before.objects.get(ref)
         if edit.conflicts_with(Content.of(item)):
-            raise NotCommitted(f"the files have another version of {short(ref)} than the cluster")
+            raise NotCommitted(f"{short(ref)} differs between the files and the cluster")
         if Content.of(item) == edit.new:
             return
         name = item.source if item else _file_for(ref, before, wanted)

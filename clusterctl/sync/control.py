@@ -28,7 +28,7 @@ _ASK_EVERY_S = 0.1
 
 @dataclass(frozen=True)
 class SyncRecords:
-    """The records of sync at one revision of the store."""
+    """The store records of `clusterctl sync`, all read at the same revision."""
 
     records: StoredRecords
     revisions: Mapping[str, int]
@@ -58,7 +58,7 @@ async def read_sync(connection: Connection) -> SyncRecords:
     listing = await connection.store.list(keys.sync, timeout_s=connection.settings.timeout_s)
     records = read_records(keys, ((item.key, item.value) for item in listing.items))
     if records.unreadable:
-        text = f"cannot read {records.unreadable[0]}: written by a newer version?"
+        text = f"cannot read {records.unreadable[0]}: was it written by a newer version?"
         raise Failure(text, ExitCode.FAILED, "clusterctl version")
     return SyncRecords(records, {item.key: item.mod_revision for item in listing.items})
 
@@ -85,7 +85,7 @@ async def commit(connection: Connection, transaction: Transaction) -> None:
     """Commit the transaction. Raises `Conflict` if a compared key has changed."""
     result = await connection.store.commit(transaction, timeout_s=connection.settings.timeout_s)
     if not result.succeeded:
-        raise Conflict("somebody changed the state of sync at the same time")
+        raise Conflict("somebody else changed the sync settings at the same time")
 
 
 def _control_write(connection: Connection, seen: SyncRecords, **changes: Any) -> Transaction:
@@ -173,7 +173,7 @@ async def end_override(connection: Connection, ref: Ref) -> None:
 
 
 async def forget(connection: Connection) -> SyncStatus:
-    """Remove the records of sync, and let a plain `apply` change its objects again."""
+    """Delete the sync records, so that a plain `apply` may change the synced objects again."""
 
     async def attempt() -> SyncStatus:
         seen, keys = await read_sync(connection), connection.keys

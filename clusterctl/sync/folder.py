@@ -24,13 +24,13 @@ READ_TIMEOUT_S = 120.0
 FULL_BELOW_BYTES = 64 * 1024
 WATCH_AGAIN_S = 5.0
 GIT_AT_WORK = {
-    "rebase-merge": "a rebase is under way",
-    "rebase-apply": "a rebase is under way",
-    "MERGE_HEAD": "a merge is under way",
-    "CHERRY_PICK_HEAD": "a cherry-pick is under way",
-    "REVERT_HEAD": "a revert is under way",
+    "rebase-merge": "a git rebase is in progress",
+    "rebase-apply": "a git rebase is in progress",
+    "MERGE_HEAD": "a git merge is in progress",
+    "CHERRY_PICK_HEAD": "a git cherry-pick is in progress",
+    "REVERT_HEAD": "a git revert is in progress",
     "sequencer": "a series of commits is being picked or reverted",
-    "BISECT_LOG": "a bisection is under way",
+    "BISECT_LOG": "a git bisect is in progress",
     "index.lock": "git is writing, or has left its index.lock behind",
 }
 """Files in git's directory that indicate an unfinished operation, such as a merge."""
@@ -40,7 +40,7 @@ _Look = tuple[Reading, tuple[int, ...]]
 
 
 class Folder:
-    """A directory on this machine, in a git checkout or not."""
+    """A sync source that reads a local directory, which may be inside a git checkout."""
 
     def __init__(self, path: Path, types: TypeCatalogue, clock: Clock, settle_s: float) -> None:
         self._path, self._clock, self._settle_s = path.absolute(), clock, settle_s

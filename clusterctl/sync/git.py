@@ -18,11 +18,11 @@ _OF_A_HOOK = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_OBJECT_DIRECTOR
 
 
 class GitError(Exception):
-    """Git failed. The text is its reason, on one line and without credentials."""
+    """Raised if git fails. The message is git's reason, on one line and without credentials."""
 
 
 async def git(directory: Path, *arguments: str) -> str:
-    """Return what git prints. Raises `GitError`."""
+    """Run a git command, and return its output. Raises `GitError`."""
     environment = {name: value for name, value in os.environ.items() if name not in _OF_A_HOOK}
     # Without optional locks, our `git status` never makes an operator's `git commit` fail.
     environment |= {"GIT_TERMINAL_PROMPT": "0", "GIT_OPTIONAL_LOCKS": "0", "LC_ALL": "C"}
@@ -68,7 +68,7 @@ def _reason(errors: str) -> str:
     end = next((n for n, line in enumerate(lines, 1) if line.startswith("fatal: ")), len(lines))
     text = "; ".join(line.removeprefix("fatal: ").rstrip(".") for line in lines[:end][-2:])
     if remedy := next((line for line in lines[end:] if "safe.directory" in line), ""):
-        text += f"; next, as the user of the syncer: {remedy}"
+        text += f"; next, as the user who runs `clusterctl sync`: {remedy}"
     return without_credentials(text)[:500]
 
 

@@ -15,7 +15,7 @@ from specs.loading.sources import read_beside
 
 
 class Stalled(Exception):
-    """The files cannot be applied at the moment. `problems` say why."""
+    """Raised if the spec files cannot be synced at the moment. `problems` lists the reasons."""
 
     def __init__(self, state: SyncState, *problems: str, next_command: str = "") -> None:
         super().__init__(*problems)
@@ -52,7 +52,7 @@ class Reading:
 
 
 class Origin(Protocol):
-    """Where specs come from. Two origins with the same `name` have the same files."""
+    """A sync source: a folder or git branch. Sources with the same `name` have the same files."""
 
     name: str
 
@@ -120,5 +120,5 @@ class SpecReader:
 
 
 def script_path(spec: str, path: str) -> str:
-    """Return the path in the folder of a file that the spec file names."""
+    """Return the path, relative to the synced folder, of a script that a spec file refers to."""
     return str(Path(spec).parent / path)

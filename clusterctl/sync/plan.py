@@ -1,4 +1,4 @@
-"""Decides what the files change in the cluster, and which changes need confirmation. No I/O."""
+"""Decides which changes a sync applies, and which of them need confirmation. It does no I/O."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -68,7 +68,7 @@ class Plan:
 
 
 def may_lead(me: str, status: SyncStatus | None, syncers: Mapping[str, Syncer]) -> bool:
-    """Return whether this syncer is elected, or may replace the previously elected syncer."""
+    """Return whether this sync process is the elected leader, or may replace the last leader."""
     if me not in syncers:
         return False
     if status is None or status.syncer == me or status.syncer not in syncers:
@@ -77,7 +77,7 @@ def may_lead(me: str, status: SyncStatus | None, syncers: Mapping[str, Syncer]) 
 
 
 def make_plan(now: Situation, policy: Policy, types: TypeCatalogue) -> Plan:
-    """Return the plan. Raises `SpecErrors` if the resulting set is not valid."""
+    """Return the sync plan. Raises `SpecErrors` if the resulting set is not valid."""
     held = now.control.overridden(now.wall)
     inventory = {ref for ref, item in now.stored.objects.items() if item.source == policy.source}
     inventory |= {ref for ref, one in now.control.overrides.items() if one.inventoried}
@@ -137,8 +137,8 @@ def _other_history(now: Situation) -> Iterator[str]:
         return
     if commit and last.commit and not now.descends:
         yield (
-            f"commit {commit.id[:7]} does not follow {last.commit.id[:7]}, which was applied last: "
-            "the branch was forced back, rewritten or switched"
+            f"commit {commit.id[:7]} is not a descendant of {last.commit.id[:7]}, which was "
+            "applied last: the branch was force-pushed, rewritten or switched"
         )
     elif last.origin != now.origin and not _is_next_commit(now, last):
         yield f"these files may be older than those of {last.origin}, which were applied last"

@@ -46,7 +46,7 @@ _MEND = "correct the files, then: clusterctl sync now"
 
 
 class SyncLoop:
-    """One syncer. `say` receives the lines of its log."""
+    """The main loop of one `clusterctl sync` process. `say` receives the lines of its log."""
 
     def __init__(
         self,
@@ -87,7 +87,7 @@ class SyncLoop:
             await self.resign()
 
     async def resign(self) -> None:
-        """Let another syncer take over at once."""
+        """Give up the leadership, so that another sync process can take over at once."""
         if self._lease:
             with suppress(StoreError):
                 await self._store.revoke(self._lease)
@@ -151,7 +151,7 @@ class SyncLoop:
         if not may_lead(self._id, old, seen.records.syncers):
             leader = seen.records.syncers.get(old.syncer) if old else None
             if leader is None:
-                raise LeaseLost("the lease of this syncer has ended")
+                raise LeaseLost("the store lease of this sync process has expired")
             text = f"standing by: the syncer on {leader.host} follows {leader.origin}"
             self._log([text, *(found.problems if isinstance(found, Stalled) else ())])
             return None

@@ -54,7 +54,7 @@ class Assignment:
 
 
 def assign(source: Source, assignments: Sequence[Assignment], types: TypeCatalogue) -> SpecSet:
-    """Return the object of `source` with these changes. Raises `EditError` and `SpecErrors`."""
+    """Apply the assignments to the object in `source`. Raises `EditError` and `SpecErrors`."""
     try:
         changed = load([_edited(source, assignments, ())], types)
     except SpecErrors as error:

@@ -25,7 +25,7 @@ _LINE_END = re.compile(r"\r+\n")
 
 
 def converted(source: Source, types: TypeCatalogue) -> str:
-    """Return the new text of a file. Raises `SpecErrors` if it is not valid."""
+    """Return a spec file's text in canonical form. Raises `SpecErrors` if it is not valid."""
     text = _LINE_END.sub("\n", _VERSION.sub("", decode(source)))
     if not any(split(text)):
         return text  # comments only

@@ -26,7 +26,7 @@ _PLAIN = re.compile(r"[\w/.-][\w/.@=+ -]*")
 
 
 class EditError(ValueError):
-    """The change cannot be made; the text says why."""
+    """Raised if a YAML edit cannot be made. The message gives the reason."""
 
 
 @dataclass(slots=True)
@@ -98,7 +98,7 @@ def _assigned(data: Any, path: Path, value: Any, above: Path) -> Any:
         below = _assigned(entries[key] if key < len(entries) else None, rest, value, (*above, key))
         return [*entries[:key], *([] if below is None else [below]), *entries[key + 1 :]]
     if not isinstance(data, dict | None):
-        hint = ": name an entry by its position, such as [0]" if isinstance(data, list) else ""
+        hint = ": select a list entry by its index, such as [0]" if isinstance(data, list) else ""
         raise EditError(f"{path_text(above)} has no keys{hint}")
     found = dict(data or {})
     found[key] = _assigned(found.get(key), rest, value, (*above, key))

@@ -32,7 +32,7 @@ def empty_keys(
             continue
         default = extra_of(field).get("default_text")
         meant = f", which would select the default: {default}" if default else ""
-        message = f"found nothing{meant}; write a value, or leave the key out"
+        message = f"the key has no value{meant}; write a value, or leave the key out"
         line, column = parsed.positions.key(whole)
         yield SpecProblem(name, line, column, path_text(whole), message, "E0104")
 

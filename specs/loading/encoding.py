@@ -29,7 +29,7 @@ def decode(source: Source, warnings: list[SpecProblem] | None = None) -> str:
     try:
         text = source.text.decode(encoding, "surrogateescape" if encoding == "utf-8" else "strict")
     except UnicodeDecodeError:
-        message = f"not valid {encoding.upper()}; is it cut off, or a binary file?"
+        message = f"the file is not valid {encoding.upper()}; is it truncated, or a binary file?"
         raise SpecErrors(SpecProblem(source.name, 0, 0, "", message, "E0003")) from None
     if source.stored:
         return text.removeprefix("\ufeff")
@@ -41,7 +41,7 @@ def decode(source: Source, warnings: list[SpecProblem] | None = None) -> str:
         raise SpecErrors(_not_utf8(source, Text(text, 1), "is this a binary file?"))
     for document in split(text):
         if _depends_on_code_page(document):
-            advice = f"save it as UTF-8, not in an old code page, or use {_CONVERT}"
+            advice = f"save the file as UTF-8 instead of a legacy code page, or use {_CONVERT}"
             raise SpecErrors(_not_utf8(source, document, advice))
     if warnings is not None:
         advice = (

@@ -39,7 +39,7 @@ def json_objects(document: Text) -> list[Text]:
 
 
 def _json_spans(text: str) -> Iterator[tuple[int, int]]:
-    """Yield start and end of each object. Raises ValueError if the text has anything else."""
+    """Yield the span of each JSON object. Raises ValueError if the text has anything else."""
     at, in_array = len(text) - len(text.lstrip()), False
     while at < len(text) or in_array:
         if text.startswith("]" if in_array else "[", at):
@@ -51,12 +51,12 @@ def _json_spans(text: str) -> Iterator[tuple[int, int]]:
         else:
             gap = None
         if gap is None:
-            raise ValueError("not a series of JSON objects")
+            raise ValueError("the text is not a sequence of JSON objects")
         at = gap.end()
 
 
 def objects_in(parsed: Parsed, text: str) -> Iterator[tuple[Parsed, str]]:
-    """Yield each object with its text. A document that is not a list is one object."""
+    """Yield each spec object with its own text. A document that is not a list is one object."""
     data, prefix = parsed.data, tuple[str, ...]()
     if isinstance(data, dict) and isinstance(data.get("status"), dict):
         given = _without_status(data)

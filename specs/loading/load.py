@@ -1,5 +1,4 @@
-"""Turns YAML texts into a validated set. All errors of the whole set are reported at once, with
-their places.
+"""Turns YAML texts into a validated set of specs, and reports all errors with their positions.
 
 Called by `clusterctl`, by the spec repository for stored texts, and for the agent's configuration.
 """
@@ -68,11 +67,11 @@ def load(
         for item in _load_document(source, document, types, problems):
             first = loaded.setdefault(item.ref, item)
             if first is not item:
-                message = f"{item.ref} is already in {first.source}:{first.line}"
+                message = f"{item.ref} is already defined in {first.source}:{first.line}"
                 problems.append(item.problem(("metadata", "name"), message, "E0107"))
     if sources and not loaded and not problems:
         names = ", ".join(source.name for source in sources[:5])
-        problems.append(SpecProblem(names, 0, 0, "", "no object was found", "E0009"))
+        problems.append(SpecProblem(names, 0, 0, "", "the input contains no object", "E0009"))
     if problems:
         order = {source.name: number for number, source in reversed(list(enumerate(sources)))}
         problems.sort(
@@ -111,7 +110,7 @@ def _all_documents(
     for source in sources:
         for document in _documents(source, problems, warnings):
             if len(problems) > MAX_PROBLEMS:
-                message = f"more than {MAX_PROBLEMS} problems; the rest was not read"
+                message = f"more than {MAX_PROBLEMS} problems; reading was stopped"
                 problems.append(SpecProblem(source.name, document.line, 1, "", message, "E0010"))
                 return
             yield source, document

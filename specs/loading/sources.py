@@ -1,4 +1,4 @@
-"""Reads the texts of a set from files, directories and standard input, within limits.
+"""Reads spec texts from files, directories and standard input, with size limits.
 
 Used by `clusterctl` through `specs.loading.load`.
 """
@@ -131,7 +131,7 @@ def _why_left_out(path: Path) -> str:
             return ""
     except OSError as error:
         return f"left out: {(error.strerror or str(error)).lower()}"
-    return "left out, although it looks like a spec: rename it to end with .yaml"
+    return "this file looks like a spec, but was skipped: rename it to end with .yaml"
 
 
 def _raise(error: OSError) -> None:
@@ -169,7 +169,7 @@ def read_beside(source: Path, path: str) -> bytes:
     directory = Path(os.path.realpath(source.parent))
     real = Path(os.path.realpath(directory / pure))
     if not real.is_relative_to(directory):
-        raise ValueError(f"{path!r} leads out of the directory of {source.name}")
+        raise ValueError(f"{path!r} points outside the directory of {source.name}")
     try:
         # A pipe without a writer must not hang the command.
         handle = os.open(real, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)

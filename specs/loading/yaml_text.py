@@ -89,7 +89,7 @@ class Positions:
         return place[2:] if place else self.key(path)
 
     def below(self, prefix: Path) -> "Positions":
-        """Return the places of everything at `prefix`, as if that were a document of its own."""
+        """Return the positions of the values below `prefix`, with paths relative to `prefix`."""
         depth = len(prefix)
         found = {path[depth:]: at for path, at in self.places.items() if path[:depth] == prefix}
         return Positions(found)
@@ -162,7 +162,7 @@ def parse(document: Text, *, stored: bool = False) -> Parsed:
     """
     builder = _Builder(document.line - 1, one=not stored)
     if len(document.text) > MAX_DOCUMENT_CHARACTERS:
-        builder.fault(0, 0, (), f"longer than {MAX_DOCUMENT_CHARACTERS} characters", "E0002")
+        builder.fault(0, 0, (), f"document exceeds {MAX_DOCUMENT_CHARACTERS} characters", "E0002")
     elif found := _UNPRINTABLE.search(document.text):
         before = document.text[: found.start()]
         builder.fault(
@@ -229,7 +229,7 @@ def _look_alike(text: str, line: int) -> tuple[int, int, str] | None:
     for number in range(max(0, len(lines) - 2), len(lines)):
         if found := _LOOK_ALIKE.match(lines[number]):
             name = f"U+{ord(found[1]):04X} {unicodedata.name(found[1])}"
-            return number, found.start(1), f"{name} is not YAML: type this line again in ASCII"
+            return number, found.start(1), f"{name} is not YAML syntax: retype this line in ASCII"
     return None
 
 
@@ -331,7 +331,7 @@ class _Builder:
         self.stopped = self.stopped or len(self.faults) >= MAX_DOCUMENT_PROBLEMS
 
     def stop(self, message: str, code: str) -> None:
-        """Report a mistake after which the rest of the document is not worth reading."""
+        """Report a fatal mistake, and stop parsing the document."""
         self.fault(*self.last, self.path(), message, code)
         self.root, self.stopped = None, True
 
@@ -365,9 +365,9 @@ class _Builder:
             self.scalar(event.value, plain, mark, event.anchor)
             return
         if self.expects_key():
-            self.stop("a key must be a plain text, not a list or mapping", "E0008")
+            self.stop("a key must be a string, not a list or mapping", "E0008")
         elif len(self.frames) >= MAX_DEPTH:
-            self.stop(f"nested deeper than {MAX_DEPTH} levels", "E0006")
+            self.stop(f"the document is nested deeper than {MAX_DEPTH} levels", "E0006")
         else:
             data: dict[str, Any] | list[Any] = {} if isinstance(event, MappingStartEvent) else []
             self.frames.append(_Frame(data, self.path(), event.anchor, mark))
@@ -400,7 +400,7 @@ class _Builder:
         data, weight, depth = self.anchors[anchor]
         self.expanded += weight
         if len(self.frames) + depth > MAX_DEPTH:
-            self.stop(f"nested deeper than {MAX_DEPTH} levels", "E0006")
+            self.stop(f"the document is nested deeper than {MAX_DEPTH} levels", "E0006")
             return
         if self.expanded > MAX_EXPANDED_CHARACTERS:
             self.stop("aliases expand to too much data", "E0007")
@@ -415,7 +415,7 @@ class _Builder:
             return
         frame, text = self.frames[-1], _joined(text)
         if plain and not isinstance(self.resolve(text, plain, mark), str):
-            self.fault(*mark, frame.path, f"key {text[:40]!r} must be quoted to be a text", "E0008")
+            self.fault(*mark, frame.path, f"key {text[:40]!r} must be quoted as a string", "E0008")
         elif plain and text == "<<":
             self.fault(*mark, frame.path, "merge keys (<<) are not supported", "E0008")
         elif _UNPRINTABLE.search(text):
@@ -432,7 +432,7 @@ class _Builder:
         if not plain:
             text = _joined(text)
             if _UNPRINTABLE.search(text):
-                self.fault(*mark, self.path(), "unprintable character in a text", "E0008")
+                self.fault(*mark, self.path(), "unprintable character in a string", "E0008")
                 return _UNPRINTABLE.sub("?", text)
             return text
         if text in _WORDS:
@@ -475,7 +475,7 @@ class _Builder:
         key, frame.key = str(frame.key), None
         key_line, key_column = frame.key_mark[0] + 1 + self.line_offset, frame.key_mark[1] + 1
         if key in frame.data:
-            message = f"given twice, first on line {self.places[path][0]}"
+            message = f"this key is given twice, first on line {self.places[path][0]}"
             if path == ("apiVersion",):  # every key of the next object would be named as well
                 message += ": is a line with --- missing between two objects?"
                 self.stopped = True

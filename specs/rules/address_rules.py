@@ -50,12 +50,12 @@ def _servers(specs: SpecSet, networks: dict[str, NetworkSpec]) -> Iterator[SpecP
         for network in networks:
             if network not in given:
                 message = (
-                    f"no address in network {network!r}: this server cannot send heartbeats or run "
-                    "groups on that network"
+                    f"the server has no address in network {network!r}: it cannot send heartbeats "
+                    "or run groups on that network"
                 )
                 yield item.problem(("spec", "addresses"), message, "W0303", at="key")
         if not any(networks[network].heartbeat for network in given if network in networks):
-            message = "no address in any network that carries heartbeats"
+            message = "the server has no address in any network that carries heartbeats"
             yield item.problem(("spec", "addresses"), message, "E0303", at="key")
 
 

@@ -101,11 +101,11 @@ def _cluster(specs: SpecSet) -> Iterator[SpecProblem]:
 
 def _quorum(servers: int) -> str:
     if servers == 1:
-        return "one server: no other server can take over its groups"
+        return "the cluster has one server: no other server can take over its groups"
     if servers == 2:
         return (
-            "two servers: neither has a majority without the other, so no failover happens; "
-            "add a third voting server on any small machine"
+            "the cluster has two servers: neither has a majority without the other, so no "
+            "failover happens; add a third voting server on any small machine"
         )
     if servers <= MOST_VOTERS and servers % 2 == 0 and servers:
         return f"{servers} servers survive no more failures than {servers - 1}; use an odd number"

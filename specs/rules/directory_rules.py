@@ -1,4 +1,4 @@
-"""Checks that data which must follow a group are on its disks, and are synchronised only once."""
+"""Checks that a group's data is on its disks, and that no path is synchronised twice."""
 
 from collections.abc import Iterator
 from pathlib import PurePosixPath
@@ -23,7 +23,7 @@ def check_directories(specs: SpecSet) -> Iterator[SpecProblem]:
         for use in resource.spec.data_directories():
             path = PurePosixPath(use.name)
             if mounted.isdisjoint((group, above) for above in (path, *path.parents)):
-                message = f"{path} is on no disk of group {group!r}: a failover leaves it behind"
+                message = f"{path} is not on a disk of group {group!r}, so it cannot fail over"
                 yield specs.objects[ObjectRef("Resource", name)].problem(use.path, message, "W0660")
     yield from _nested(specs)
 
@@ -58,5 +58,5 @@ def _nested(specs: SpecSet) -> Iterator[SpecProblem]:
             if set(one) & set(two):
                 message = f"{path} lies inside {above}, which resource {other!r} synchronises"
                 if use.is_mount_point:
-                    message += f": add {path.relative_to(above)} to its exclude"
+                    message += f": add {path.relative_to(above)} to that resource's `exclude`"
                 yield specs.objects[ObjectRef("Resource", name)].problem(use.path, message, "E0306")

@@ -21,7 +21,9 @@ def check_hybrid_disks(specs: SpecSet) -> Iterator[SpecProblem]:
             continue
         item = specs.objects[ObjectRef("Resource", name)]
         if resource.spec.following(name) is None:
-            yield item.problem(("spec", "standbyOf"), "is reserved for the cluster itself", CODE)
+            yield item.problem(
+                ("spec", "standbyOf"), "the field is reserved for internal use", CODE
+            )
             continue
         yield from _server_groups(specs, item, resource)
         yield from _group(specs, item, resource)
@@ -80,8 +82,8 @@ def _name(specs: SpecSet, item: LoadedObject, kind: str, name: str) -> Iterator[
     path = ("spec", "group") if kind == "Group" else ("metadata", "name")
     if len(derived) > MAX_NAME:
         longest = MAX_NAME - len(STANDBY_SUFFIX)
-        yield item.problem(path, f"can have at most {longest} characters with a hybrid disk", CODE)
+        yield item.problem(path, f"a hybrid disk limits this name to {longest} characters", CODE)
     there = specs.objects.get(ObjectRef(kind, derived))
     if there is not None:
-        message = f"{derived!r} is reserved for the secondary side"
+        message = f"{derived!r} is in use, but the hybrid disk's secondary side needs this name"
         yield item.problem(path, f"{message} ({there.source}:{there.line})", CODE)

@@ -34,7 +34,7 @@ def check_migrations(specs: SpecSet) -> Iterator[SpecProblem]:
         fixed = [r.metadata.name for r in specs.resources_of(group) if not r.spec.migrates]
         if fixed:
             text = (
-                f"{name} is stopped for each move, because {', '.join(fixed)} cannot be "
-                "live-migrated"
+                f"{name} will be stopped at every move, because "
+                f"{', '.join(fixed)} cannot be live-migrated"
             )
             yield item.problem(("spec", "migration"), text, "W0619", at="key")

@@ -87,7 +87,7 @@ def _check_file_locations(
             yield item.problem(("spec", field), text, "E0311")
     data = mirror.device or mirror.file
     if data and posixpath.normpath(data) == posixpath.normpath(mirror.metadata or "/"):
-        text = f"{data} already has the data; the mirror's metadata needs a file of its own"
+        text = f"{data} already stores the data; the mirror's metadata needs a file of its own"
         yield item.problem(("spec", "metadataFile"), text, "E0311")
 
 

@@ -25,8 +25,8 @@ def check_monitors(specs: SpecSet) -> Iterator[SpecProblem]:
                 yield item.problem(("spec", "type"), message, "W0665")
         if spec.timeout > spec.interval * LONG_TIMEOUT:
             message = (
-                f"is more than {LONG_TIMEOUT} intervals of {format_duration(spec.interval)}: a "
-                "probe that hangs delays all later probes"
+                f"the timeout is more than {LONG_TIMEOUT} times the interval of "
+                f"{format_duration(spec.interval)}: a probe that hangs delays all later probes"
             )
             yield item.problem(("spec", "timeout"), message, "W0606")
 

@@ -1,5 +1,4 @@
-"""Checks the proofs that a group accepts: the conditions for `expired` (time alone), and the risk
-of `none`."""
+"""Checks that each group accepts only safe proofs that its old owner has stopped."""
 
 from collections.abc import Iterable, Iterator
 from enum import Enum, auto
@@ -13,7 +12,7 @@ from specs.spec_set import LoadedObject, ObjectRef, SpecSet
 
 WATCHDOG = "watchdog: {timeout: 1s}"
 BY_TIME = "proofs: [released, fenced, confirmed, expired]"
-PAUSABLE = "on a virtual machine, a watchdog is no proof for a group without a disk"
+PAUSABLE = "a virtual machine's watchdog cannot prove that a group without a disk has stopped"
 _MAX_STEPS = 3
 
 
@@ -26,7 +25,7 @@ class Expiry(Enum):
 
 
 def expiry_of(spec: GroupSpec, resources: Iterable[Resource]) -> Expiry:
-    """Return from which servers the group with these resources accepts `expired`."""
+    """Return the kinds of failed server for which elapsed time alone permits a takeover."""
     parts = tuple(resources)
     if unguarded(parts):
         return Expiry.NEVER
@@ -125,7 +124,7 @@ def _check_proof_none(
         message = f"'none' would let two servers write to {', '.join(exposed)} and damage the data"
         yield item.problem(path, message, "E0502")
     else:
-        message = "'none': this group may run on two servers at once when the network is split"
+        message = "with 'none', this group may run on two servers at once when the network is split"
         yield item.problem(path, message, "W0607")
 
 

@@ -34,7 +34,7 @@ def check_eligible(specs: SpecSet) -> Iterator[SpecProblem]:
         if specs.eligible_servers(name):
             continue
         key = "serverGroups" if group.spec.server_groups is not None else "servers"
-        reason = "none of its servers exists" if specs.servers else "the set has no Server"
+        reason = "none of its servers exists" if specs.servers else "the specs contain no Server"
         item = specs.objects[ObjectRef("Group", name)]
         yield item.problem(("spec", key), f"no server may run this group: {reason}", "E0205")
 
@@ -51,7 +51,7 @@ def check_cycles(specs: SpecSet) -> Iterator[SpecProblem]:
             first, then = circle[0], circle[1 % len(circle)]
             depends_on = members[first].spec.depends_on or ()
             item = specs.objects[ObjectRef("Resource", first)]
-            message = f"depends on itself: {' -> '.join((*circle, first))}"
+            message = f"the resource depends on itself: {' -> '.join((*circle, first))}"
             path: Path = ("spec", "dependsOn", depends_on.index(then))
             yield item.problem(path, message, "E0202")
 

@@ -11,9 +11,9 @@ from specs.rules.reference_rules import circles
 from specs.spec_set import LoadedObject, ObjectRef, SpecSet
 
 CIRCLES = {
-    "with": "is colocated with itself",
-    "after": "starts after itself",
-    "stopAfter": "stops after itself",
+    "with": "the group is colocated with itself",
+    "after": "the group is ordered to start after itself",
+    "stopAfter": "the group is ordered to stop after itself",
 }
 
 
@@ -83,19 +83,22 @@ def _apart(specs: SpecSet, relations: Relations, name: str, group: Group) -> Ite
             continue
         item = _of(specs, name)
         if other == name:
-            yield item.problem(path, "a group cannot be apart from itself", "E0208")
+            yield item.problem(path, "a group cannot list itself in `apart`", "E0208")
         elif relations.bundle_of(name) == relations.bundle_of(other):
             follow = [one for one in (name, other) if one in relations.leader]
             chains = " and ".join(_chain(specs, one) for one in follow)
-            message = f"{name!r} and {other!r} must also be on the same server: {chains}"
+            message = f"{name!r} and {other!r} must run apart, but are also colocated: {chains}"
             yield item.problem(path, message, "E0208")
         elif any(near.group == other for near in group.spec.with_groups):
-            yield item.problem(path, f"{other!r} is also named in `with`", "E0208")
+            yield item.problem(path, f"{other!r} is listed in both `apart` and `with`", "E0208")
         elif entry.rule == REQUIRE:
             servers = {*specs.eligible_servers(name), *specs.eligible_servers(other)}
             if len(servers) == 1:
                 where = _where(_of(specs, other), ("spec", "servers"))
-                message = f"{name!r} and {other!r} ({where}) may both run on {servers.pop()} only"
+                message = (
+                    f"{name!r} and {other!r} ({where}) must be apart, but can both run only on "
+                    f"{servers.pop()}"
+                )
                 yield item.problem(path, message, "E0208")
 
 
@@ -146,7 +149,10 @@ def _exclusion(specs: SpecSet, bundle: tuple[str, ...]) -> Iterator[SpecProblem]
     alone = [name for name in bundle if specs.groups[name].spec.exclusion == REQUIRE]
     for name in alone[1:]:
         where = _where(_of(specs, alone[0]), ("spec", "exclusion"))
-        message = f"never shares a server with {alone[0]!r} ({where}), but must be with it"
+        message = (
+            f"`exclusion` forbids this group to share a server with {alone[0]!r} ({where}), but "
+            "the two are colocated"
+        )
         yield _of(specs, name).problem(("spec", "exclusion"), message, "E0208")
 
 

@@ -13,5 +13,7 @@ def check_size(specs: SpecSet) -> Iterator[SpecProblem]:
     for kind, limit in LIMITS.items():
         found = [item for ref, item in specs.objects.items() if ref.kind == kind]
         if len(found) > limit:
-            text = f"{len(found)} {kind.lower()}s, but a cluster has at most {limit}"
-            yield found[limit].problem(("metadata", "name"), f"{text}: split it up", "E0290")
+            text = f"found {len(found)} {kind.lower()}s, but the limit is {limit}"
+            yield found[limit].problem(
+                ("metadata", "name"), f"{text}: use several clusters", "E0290"
+            )

@@ -55,13 +55,13 @@ def check_watchdog(item: LoadedObject, timeout: float, timing: Timing) -> Iterat
         longest = int((usable - RESET_S) / (1 + CLOCK_DRIFT) - timing.dead_man + _ROUNDING)
         other = "lower deadMan or raise sessionTTL in the Cluster"
         if timing.stall_tolerance:  # either of them alone would switch the tolerance off
-            other += f", with stallTolerance: {_s(timing.stall_tolerance)} beside it"
+            other += f", and also set stallTolerance: {_s(timing.stall_tolerance)}"
         fits = longest >= timing.watchdog_timeout(1)
         advice = f"timeout can be {_s(longest)} at most, or {other}" if fits else other
         yield item.problem(
             ("spec", "watchdog", "timeout"),
-            f"does not hold: {_dead_man_sum(timing, timeout)}; the watchdog could reset the server "
-            f"after its session has ended: {advice}",
+            f"this timing rule is violated: {_dead_man_sum(timing, timeout)}; the watchdog could "
+            f"reset the server after its session has ended: {advice}",
             "E0401",
         )
 
@@ -92,8 +92,8 @@ def _session_rules(t: Timing) -> Iterator[_Rule]:
     yield _Rule(
         ("sessionTTL", "sessionRenewal"),
         t.session_ttl < _renewal_need(t) - _ROUNDING,
-        f"does not hold: {_renewal_sum(t)}; a busy store would make the sessions of healthy "
-        "servers expire",
+        f"this timing rule is violated: {_renewal_sum(t)}; a busy store would make the sessions "
+        "of healthy servers expire",
     )
     usable = t.session_ttl * (1 - CLOCK_DRIFT)
     latest = (usable - RESET_S) / (1 + CLOCK_DRIFT)
@@ -101,13 +101,14 @@ def _session_rules(t: Timing) -> Iterator[_Rule]:
     yield _Rule(
         ("deadMan", "sessionTTL"),
         self_end(t, 0.0) > usable + _ROUNDING,
-        f"does not hold: {_dead_man_sum(t, 0.0)}; a server could still act after its session has "
-        f"ended: {advice if latest >= _renewals_need(t) else 'raise sessionTTL'}",
+        f"this timing rule is violated: {_dead_man_sum(t, 0.0)}; a server could still act after "
+        f"its session has ended: {advice if latest >= _renewals_need(t) else 'raise sessionTTL'}",
     )
     yield _Rule(
         ("deadMan", "sessionRenewal", "stallTolerance"),
         t.dead_man < _renewals_need(t) - _ROUNDING,
-        f"does not hold: {_stall_sum(t)}; one lost renewal would stop a healthy server",
+        f"this timing rule is violated: {_stall_sum(t)}; one lost renewal would stop a healthy "
+        "server",
     )
 
 
@@ -115,7 +116,8 @@ def _detection_rules(t: Timing) -> Iterator[_Rule]:
     yield _Rule(
         ("heartbeatMisses", "heartbeatInterval", "challengeTimeout", "sessionTTL"),
         t.silence + t.challenge_timeout >= t.session_ttl,
-        f"does not hold: {_detection_sum(t)}; the session would end before the failure is detected",
+        f"this timing rule is violated: {_detection_sum(t)}; the session would end before the "
+        "failure is detected",
     )
     yield _Rule(
         ("heartbeatInterval", "heartbeatMisses"),
@@ -129,8 +131,8 @@ def _detection_rules(t: Timing) -> Iterator[_Rule]:
     yield _Rule(
         ("challengeTimeout",),
         t.challenge_timeout < round_trip - _ROUNDING,
-        f"challengeTimeout {_s(t.challenge_timeout)} is below two heartbeats of the store, "
-        f"{_s(round_trip)} in profile {t.profile}: healthy servers will be fenced",
+        f"challengeTimeout {_s(t.challenge_timeout)} is shorter than two etcd heartbeat "
+        f"intervals, {_s(round_trip)} in profile {t.profile}: healthy servers will be fenced",
         "W0401",
     )
 

@@ -50,7 +50,7 @@ def _in_model(item: LoadedObject, model: BaseModel, path: Path) -> Iterator[Spec
 
 def _in_word(item: LoadedObject, word: str, path: Path) -> Iterator[SpecProblem]:
     if found := _IN_WORD.search(word):
-        text = f"contains {_named(found[0])}, which the program receives unchanged"
+        text = f"the argument contains {_named(found[0])}, which the program receives unchanged"
         yield item.problem(path, text, "W0615")
 
 

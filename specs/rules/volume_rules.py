@@ -1,5 +1,5 @@
 """Checks whether the volumes of mirrored disks fit, and whether a change leaves their data in
-place. Used by the checks, and by whatever compares present and future specs."""
+place. It is used both to check new specs and to compare them with the stored specs."""
 
 from collections.abc import Iterator
 

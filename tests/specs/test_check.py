@@ -121,7 +121,7 @@ def test_a_dependency_on_another_group_is_refused() -> None:
 def test_a_group_that_no_server_may_run_is_refused() -> None:
     documents = (CLUSTER, GROUP.replace("  servers: [n1, n2, n3]\n", "  failback: manual\n"))
     codes = {problem.code: problem for problem in checked(*documents, ADDRESS)}
-    assert codes["E0205"].message == "no server may run this group: the set has no Server"
+    assert codes["E0205"].message == "no server may run this group: the specs contain no Server"
 
 
 def test_server_groups_name_the_servers_in_their_order() -> None:

@@ -81,7 +81,7 @@ def test_nothing_of_a_mirror_lies_on_the_mirror() -> None:
     assert (only(text).code, only(text).path) == ("E0311", "spec.file")
     inside = only(mirror(metadataFile="/srv/data/meta"))
     assert inside.path == "spec.metadataFile"
-    assert "already has the data" in only(mirror(metadataFile="/var/lib/data.img")).message
+    assert "already stores the data" in only(mirror(metadataFile="/var/lib/data.img")).message
 
 
 def test_asynchronous_mirrors_of_one_group_are_of_two_moments() -> None:

@@ -94,7 +94,7 @@ def test_what_is_no_target_is_refused(target: str) -> None:
 def test_an_active_monitor_knows_what_it_is_active_with() -> None:
     with pytest.raises(ValueError, match="activeWith"):
         MonitorSpec.model_validate({"type": "any", "target": "server"})
-    with pytest.raises(ValueError, match="timing active only"):
+    with pytest.raises(ValueError, match="only to monitors with timing: active"):
         MonitorSpec.model_validate(
             {"type": "any", "target": "server", "timing": "always", "activeWith": "group/web"}
         )

@@ -79,7 +79,7 @@ def test_apart_and_together_through_a_chain_is_refused_with_the_chain() -> None:
     )
     assert (found.code, found.path) == ("E0208", "spec.apart[0].group")
     assert found.message == (
-        "'web' and 'db' must also be on the same server: "
+        "'web' and 'db' must run apart, but are also colocated: "
         "web (web.yaml:43) -> app (web.yaml:56) -> db"
     )
 
@@ -130,14 +130,14 @@ def test_apart_with_one_server_for_both_is_refused() -> None:
     found = only(
         problems(group("web", "apart: [{group: db}]", servers="[n1]"), group("db", servers="[n1]"))
     )
-    assert "may both run on n1 only" in found.message
+    assert "must be apart, but can both run only on n1" in found.message
 
 
 def test_together_although_neither_shares_its_server_is_refused() -> None:
     alone = "exclusion: require"
     found = only(problems(group("web", "with: [{group: db}]", alone), group("db", alone)))
     assert found.path == "spec.exclusion"
-    assert "never shares a server with 'db' (web.yaml:" in found.message
+    assert "to share a server with 'db' (web.yaml:" in found.message
 
 
 def test_a_long_chain_is_followed_to_its_end() -> None:

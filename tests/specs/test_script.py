@@ -113,7 +113,7 @@ def test_a_file_cannot_be_named_by_what_is_no_file(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("start: {}\n", "write file: NAME, or the script as text"),
+        ("start: {}\n", "expected either file: NAME or the text of the script"),
         ("start: {file: a.sh, text: '#!/bin/sh'}\n", "not both"),
         ("start: {text: exit 0}\n", "must name its interpreter"),
         ("start: {file: 7}\n", "expected text"),

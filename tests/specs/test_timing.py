@@ -63,7 +63,7 @@ def test_timings_that_contradict_each_other_are_refused(fields: str, path: str, 
     ("fields", "message"),
     [
         ("heartbeatInterval: 10ms", "= 40ms is below 60ms"),
-        ("challengeTimeout: 60ms", "below two heartbeats of the store, 100ms"),
+        ("challengeTimeout: 60ms", "shorter than two etcd heartbeat intervals, 100ms"),
     ],
 )
 def test_unwise_timings_are_warnings(fields: str, message: str) -> None:

@@ -83,19 +83,19 @@ class RowClient(LabProgram):
 
         Raises `Failure` on timeout.
         """
-        await self.until(lambda: len(self.outages) > seen, "no row was acknowledged again")
+        await self.until(lambda: len(self.outages) > seen, "the database did not accept rows again")
         return self.outages[seen]
 
     async def more(self, count: int) -> None:
         """Wait until `count` more rows are acknowledged."""
         wanted = self.acknowledged + count
-        await self.until(lambda: self.acknowledged >= wanted, f"not {count} rows more")
+        await self.until(lambda: self.acknowledged >= wanted, f"{count} more inserts timed out")
 
 
 def require_postgres() -> None:
     """Raise `Failure` if PostgreSQL is not installed."""
     if not any(Path("/usr/lib/postgresql").glob("*/bin/initdb")):
-        text = "the servers of the lab use this machine's PostgreSQL, and there is none"
+        text = "the servers of the lab need PostgreSQL, which is not installed on this machine"
         raise Failure(text, ExitCode.FAILED, "apt-get install postgresql")
 
 
@@ -181,7 +181,7 @@ def _timeline(lab: Lab, outage: RowOutage, victim: str) -> list[str]:
 
 async def _way_back(cli: CliContext, lab: Lab, client: RowClient, victim: str) -> None:
     """Wait until the failed server, which is powered on again after fencing, has resynchronised."""
-    say(f"\n{victim} comes back. What it lacks is copied to it while rows come in:")
+    say(f"\n{victim} boots again. Its mirror is resynchronised while rows are being inserted:")
     async with _shown(cli, client):
         await asyncio.to_thread(lab.wait_servers, 3, STEP_S)
         await asyncio.to_thread(wait_in_sync, lab)
@@ -208,7 +208,7 @@ def _of(outage: RowOutage) -> str:
     found = f"all {outage.acknowledged} are there"
     if outage.missing:
         found = f"{outage.missing} of {outage.acknowledged} are missing"
-    more = f", and {outage.unanswered} whose answer was lost" if outage.unanswered else ""
+    more = f", plus {outage.unanswered} whose acknowledgement was lost" if outage.unanswered else ""
     return found + more
 
 

@@ -43,7 +43,7 @@ class LabProgram:
         )
         self._reader = asyncio.create_task(self._read(self._process))
         try:
-            await self.until(lambda: self._is_ready, "nothing answered the client")
+            await self.until(lambda: self._is_ready, "the service did not answer the demo's client")
         except BaseException:  # includes Ctrl-C: the program must not stay
             await self._end()
             raise

@@ -145,7 +145,7 @@ class Client(LabProgram):
         def found() -> list[Outage]:
             return [o for o in self.outages[seen:] if (o.before == o.after) is same_server]
 
-        await self.until(lambda: bool(found()), "the client was not answered again", timeout_s)
+        await self.until(lambda: bool(found()), "the service did not answer again", timeout_s)
         return found()[0]
 
 

@@ -81,7 +81,7 @@ async def _watch(group: str, endpoints: list[tuple[str, int]]) -> None:
 
 
 async def client(groups: dict[str, list[tuple[str, int]]]) -> None:
-    """Watch the groups until standard input ends."""
+    """Report where each group runs and whether its ports answer, until standard input closes."""
     print(json.dumps({"event": "ready"}), flush=True)
     watching = [asyncio.create_task(_watch(*group)) for group in groups.items()]
     await asyncio.to_thread(sys.stdin.read)

@@ -74,7 +74,7 @@ class Rehearsal:
         specs = subject.specs
         if len(specs.servers) > plan.SERVER_LIMIT or len(specs.resources) > MAX_RESOURCES:
             text = (
-                f"a lab supports {plan.SERVER_LIMIT} servers and {MAX_RESOURCES} resources at most"
+                f"a lab supports at most {plan.SERVER_LIMIT} servers and {MAX_RESOURCES} resources"
             )
             raise Failure(text, ExitCode.USAGE, "clusterctl simulate")
         self._subject, self._faults, self._watch_s, self._say = subject, faults, watch_s, say
@@ -110,7 +110,7 @@ class Rehearsal:
                 expected_head=await connection.repository.head(),
             )
             await self._arrange(connection, client)
-            self._say("making the faults, and watching")
+            self._say("injecting the faults, and observing the groups")
             client.outages.clear()
             began = await asyncio.to_thread(self._break, lab)
             await self._watch(client, began)
@@ -187,7 +187,8 @@ class Rehearsal:
             records, events = await read_run(connection), await read_events(connection)
         groups = [self._group(name, client, records) for name in self._stand_ins.groups]
         surprises = [
-            f"simulate expected otherwise of {seen.name}: {told.fate} {','.join(told.after)}"
+            f"`simulate` predicted a different outcome for {seen.name}: {told.fate} "
+            f"{','.join(told.after)}"
             for seen, told in zip(groups, self._forecast.groups, strict=True)
             if (seen.fate, seen.after) != (told.fate, told.after)
         ]
@@ -224,7 +225,7 @@ def states_left_out(subject: Subject) -> Iterator[str]:
     }
     for what, names in lacking.items():
         if names:
-            yield f"not in the lab: {what} {', '.join(sorted(names))}"
+            yield f"the lab does not reproduce {what} {', '.join(sorted(names))}"
 
 
 @contextmanager

@@ -60,7 +60,8 @@ class StandIns:
             if cut - {self._first} not in (set(), set(self._others)):
                 others = " and ".join(self._others) or "nothing else"
                 raise UsageError(
-                    f"a lab can cut {self._first}, and as a whole {others}; use clusterctl simulate"
+                    f"a lab can cut network {self._first} alone, and the other networks "
+                    f"({others}) only together; use clusterctl simulate"
                 )
             found += [Cut(there, "private")] if self._first in cut else []
             found += [Cut(there, "public")] if cut & set(self._others or [self._first]) else []
@@ -183,7 +184,7 @@ class StandIns:
         }
         for what, names in lacking.items():
             if names:
-                yield f"not in the lab: {what} {', '.join(sorted(names))}"
+                yield f"the lab does not reproduce {what} {', '.join(sorted(names))}"
         yield (
             "the lab's placeholder services start immediately; your real programs and fence "
             "devices will take additional time"

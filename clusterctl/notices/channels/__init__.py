@@ -18,7 +18,7 @@ from specs.notifier_channels import TlsClient
 
 
 class SendError(Exception):
-    """The notification may not have arrived. The message holds no secret."""
+    """Raised if a notification may not have been delivered. The message contains no secret."""
 
 
 class LoginRefused(SendError):

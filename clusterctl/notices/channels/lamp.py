@@ -1,4 +1,4 @@
-"""Switches a network warning lamp, which takes its commands by the rsh protocol."""
+"""Controls a network-attached warning lamp (signal tower) through the rsh protocol."""
 
 import asyncio
 import errno
@@ -18,13 +18,13 @@ TRIES = 20
 async def send(channel: LampChannel, notice: Notice) -> str:
     severity = notice.worst.severity
     if severity is Severity.INFO:
-        return "the lamp stays as it is"
+        return "the warning lamp is not changed for informational events"
     command = channel.error if severity is Severity.ERROR else channel.warning
     return await run_command(channel, command)
 
 
 async def run_command(channel: LampChannel, command: str) -> str:
-    """Send one command, and wait until the lamp has answered it."""
+    """Send one rsh command to the warning lamp, and wait for its response."""
     reader, writer = await _connect(channel)
     with closing(writer):
         # No second connection for errors, our user, the lamp's user, the command.
@@ -32,7 +32,7 @@ async def run_command(channel: LampChannel, command: str) -> str:
         accepted = await reader.read(1) == b"\0"
         said = (await reader.read(200)).decode(errors="replace").strip()
     if not accepted:
-        raise SendError(f"{channel.host} refused {command!r}: {said or 'it hung up'}")
+        raise SendError(f"{channel.host} refused {command!r}: {said or 'it closed the connection'}")
     return f"{channel.host} took {command!r}: {said or 'no output'}"
 
 

@@ -17,7 +17,7 @@ FLOOD_BYTES = 2**20
 
 
 class _Output(asyncio.SubprocessProtocol):
-    """Keeps the end of what the script writes."""
+    """Collects the last part of a notification script's output."""
 
     def __init__(self) -> None:
         self.tail, self.size = b"", 0
@@ -65,8 +65,8 @@ async def send(channel: Script, notice: Notice) -> str:
         raise SendError("the script wrote more than 1 MiB")
     if (code := process.get_returncode()) != 0:
         said = Redactor().clean(output.tail.decode(errors="replace").strip(), "")[-200:]
-        raise SendError(f"the script ended with {code}: {said or 'no output'}")
-    return "the script ended with 0"
+        raise SendError(f"the script exited with code {code}: {said or 'no output'}")
+    return "the script exited with code 0"
 
 
 def _in_memory(text: str) -> BinaryIO:

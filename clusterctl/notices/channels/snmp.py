@@ -47,7 +47,7 @@ def _login(channel: SnmpChannel) -> Any:
     places = filter(None, (channel.password_from, channel.privacy_from))
     phrases = [read_secret(place).encode() for place in places]
     if min(map(len, phrases)) < MIN_PASS_PHRASE_LENGTH:
-        raise SendError(f"a pass phrase of SNMP has at least {MIN_PASS_PHRASE_LENGTH} characters")
+        raise SendError(f"an SNMP passphrase needs at least {MIN_PASS_PHRASE_LENGTH} characters")
     return snmp.UsmUserData(
         channel.user,
         phrases[0],

@@ -26,7 +26,7 @@ async def send(channel: SyslogChannel, notice: Notice) -> str:
             await _stream(channel, port, messages)
     except OSError as error:
         raise SendError(f"{where}: {error.strerror or error}") from None
-    return f"sent to {where}; syslog does not confirm"
+    return f"sent to {where}; syslog does not acknowledge messages"
 
 
 def _message(channel: SyslogChannel, notice: Notice, item: Item, line: str) -> bytes:

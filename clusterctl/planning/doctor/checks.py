@@ -210,23 +210,24 @@ def _coordinator(context: CheckContext) -> Iterator[Check]:
             "coordinator",
             "cluster",
             Result.FAIL,
-            "no coordinator: no decisions are being made",
+            "the cluster has no coordinator, so no decisions are being made",
             look,
         )
     else:
         yield Check("coordinator", "cluster", Result.PASS, f"{holder.server} is the coordinator")
     for name in sorted(set(context.specs.servers) - set(context.live)):
-        text = "no session: its agent is stopped or the server is down"
+        text = "the server has no store session: its agent is stopped or the server is down"
         yield Check("agent", name, Result.FAIL, text, f"clusterctl describe server/{name}")
     for name in context.live:
         status = context.records.server_status.get(name)
         if status is not None and status.revision != context.revision:
             text = (
-                f"still uses specs r{status.revision}; the current revision is r{context.revision}"
+                f"the agent still uses specs r{status.revision}; the current revision is "
+                f"r{context.revision}"
             )
             yield Check("agent", name, Result.WARN, text, f"clusterctl events --server {name}")
         else:
-            yield Check("agent", name, Result.PASS, "has a session and the current specs")
+            yield Check("agent", name, Result.PASS, "the agent is connected, with current specs")
 
 
 def _cordons(context: CheckContext) -> Iterator[Check]:
@@ -261,7 +262,7 @@ def _without_fencing(context: CheckContext, name: str) -> Check:
     if not advice and context.specs.servers[name].spec.watchdog is not None:
         text = "no fence device: its groups fail over after its watchdog deadline has passed"
         return Check("fencing", name, Result.PASS, text)
-    text = "no fence device: if this server fails, its groups wait for an operator"
+    text = "the server has no fence device: if it fails, its groups wait for an operator"
     text = f"{text}; {advice}" if advice else text
     return Check("fencing", name, Result.FAIL, text, "clusterctl explain server.fencing")
 
@@ -301,10 +302,10 @@ def _fence_devices(context: CheckContext) -> Iterator[Check]:
         if reason := wrong.get(name) or powerless:
             yield Check("fence-device", name, Result.FAIL, reason, explain)
         elif doubt is not None:
-            text = f"if it is found powered off, its groups wait for an operator: {doubt.reason}"
+            text = f"if the server is found off, its groups wait for an operator: {doubt.reason}"
             yield Check("fence-device", name, Result.WARN, text, doubt.next_command)
         else:
-            yield Check("fence-device", name, Result.PASS, "powers off this server and no other")
+            yield Check("fence-device", name, Result.PASS, "the device fences only this server")
 
 
 def _power_supplies(context: CheckContext) -> Iterator[Check]:
@@ -322,9 +323,7 @@ def _power_supplies(context: CheckContext) -> Iterator[Check]:
             explain = "clusterctl explain server.fencing"
             yield Check("fence-power", name, Result.WARN, text, explain)
         else:
-            yield Check(
-                "fence-power", name, Result.PASS, "can be proven off even after a power cut"
-            )
+            yield Check("fence-power", name, Result.PASS, "fencing works even after a power cut")
 
 
 def _fence_drills(context: CheckContext) -> Iterator[Check]:
@@ -337,10 +336,10 @@ def _fence_drills(context: CheckContext) -> Iterator[Check]:
             continue
         drill, command = context.records.drills.get(name), f"clusterctl fence drill {name}"
         if drill is None:
-            text = f"never drilled; {command} tests everything by switching it off and on"
+            text = f"fencing was never tested; {command} tests it by power-cycling the server"
             yield Check("fence-drill", name, Result.PASS, text)
         elif drill.is_running:
-            text = f"a drill is in progress: {drill.step}"
+            text = f"a fencing test is in progress: {drill.step}"
             yield Check("fence-drill", name, Result.PASS, text)
         else:
             when = datetime.fromtimestamp(drill.ended_wall, UTC).strftime("%Y-%m-%d %H:%M UTC")
@@ -359,7 +358,7 @@ def _timing(context: CheckContext) -> Iterator[Check]:
     for name in context.live:
         facts = context.facts.get(name)
         if facts is None or facts.fsync_ms is None or facts.store_ms is None:
-            text = "no measurements reported yet"
+            text = "the server has not reported latency measurements yet"
             yield Check("timing-measured", name, Result.WARN, text)
             continue
         member = facts.store_member
@@ -382,7 +381,7 @@ def _against_fsync(name: str, fsync_ms: float, limit: int) -> Check:
 
     The latency should stay below a tenth of the timeout, which leaves room for bursts of writes.
     """
-    text = f"slowest durable write {fsync_ms:g} ms; the store's election timeout is {limit} ms"
+    text = f"the slowest fsync took {fsync_ms:g} ms; the store's election timeout is {limit} ms"
     if fsync_ms >= limit:
         return Check("fsync", name, Result.FAIL, f"{text}: use a faster disk or profile wan")
     return Check("fsync", name, Result.WARN if fsync_ms > limit / 10 else Result.PASS, text)
@@ -395,7 +394,8 @@ def _against_round_trip(name: str, store_ms: float, timing: Timing) -> Check:
     """
     limit = timing.challenge_timeout * 1000
     text = (
-        f"slowest quorum read {store_ms:g} ms; a challenge allows {limit:g} ms for two such reads"
+        f"the slowest quorum read took {store_ms:g} ms; a liveness challenge allows {limit:g} ms "
+        "for two such reads"
     )
     if 2 * store_ms >= limit:
         return Check("round-trip", name, Result.FAIL, f"{text}: choose a slower timing profile")
@@ -424,7 +424,7 @@ def _interfaces(context: CheckContext, name: str, networks: list[str]) -> Iterat
     used = {network: facts.interfaces.get(network, "") for network in networks}
     missing = sorted(network for network, interface in used.items() if not interface)
     if missing:
-        text = f"no interface has its address in {', '.join(missing)}"
+        text = f"no interface has the server's address in {', '.join(missing)}"
         yield Check("interfaces", name, Result.FAIL, text, "ip address")
     elif len(set(used.values())) < len(used):
         text = "networks share an interface: " + ", ".join(f"{n} {i}" for n, i in used.items())
@@ -452,7 +452,7 @@ def _reach(context: CheckContext, name: str) -> Check:
         text = f"no heartbeats from {', '.join(lost)}: check cable, firewall (UDP) and cluster key"
         return Check("ports", name, Result.FAIL, text, f"clusterctl describe server/{name}")
     return Check(
-        "ports", name, Result.PASS, "receives heartbeats from every live server on every network"
+        "ports", name, Result.PASS, "heartbeats arrive from every live server on every network"
     )
 
 
@@ -472,7 +472,7 @@ def _clocks(context: CheckContext) -> Iterator[Check]:
             else Result.PASS
         )
         sync = "" if result is Result.PASS else "timedatectl status"
-        why = "" if result is Result.PASS else ": certificates and logs need the same time"
+        why = "" if result is Result.PASS else ": certificates and logs need synchronised clocks"
         yield Check("clock", name, result, text + why, sync)
 
 
@@ -483,7 +483,10 @@ def _real_time(context: CheckContext) -> Iterator[Check]:
                 "real-time", name, Result.PASS, "the heartbeat daemon has real-time priority"
             )
         else:
-            text = "no real-time priority: a busy server can look dead; use profile no-realtime"
+            text = (
+                "the heartbeat daemon has no real-time priority, so a busy server can look dead; "
+                "use profile no-realtime"
+            )
             yield Check("real-time", name, Result.WARN, text)
 
 
@@ -534,10 +537,10 @@ def _watchdogs(context: CheckContext) -> Iterator[Check]:
         wanted = context.timing.watchdog_timeout(spec.timeout) if context.timing else spec.timeout
         doubled = context.timing.watchdog_timeout(spec.timeout, 2) if context.timing else wanted
         if armed > wanted and armed != doubled:  # as for a device that may count down twice
-            text = f"armed with {armed:g} s: it does not support {wanted:g} s"
+            text = f"the watchdog is armed with {armed:g} s: it does not support {wanted:g} s"
             yield Check("watchdog", name, Result.WARN, text, "clusterctl explain server.watchdog")
         elif armed:
-            text = f"armed: resets the server after {armed:g} s without a keepalive"
+            text = f"the watchdog resets the server after {armed:g} s without a keepalive"
             yield Check("watchdog", name, Result.PASS, text)
         else:
             text = f"{spec.device} is not armed: nothing resets this server if its kernel hangs"
@@ -560,7 +563,9 @@ def _nvme_hosts(context: CheckContext) -> Iterator[Check]:
                 sharing.setdefault(host, []).append(server)
         for servers in sharing.values():
             for server in servers[1:]:
-                text = f"has the same NVMe host id as {servers[0]}, so both could write to {name}"
+                text = (
+                    f"its NVMe host id equals that of {servers[0]}, so both could write to {name}"
+                )
                 renew = "uuidgen >/etc/nvme/hostid"
                 yield Check("nvme-host", server, Result.FAIL, text, renew)
 
@@ -573,7 +578,7 @@ def _boot_time(context: CheckContext) -> Iterator[Check]:
         if facts.boot_s is None:
             continue
         ttl = timing.session_ttl
-        text = f"boots in {facts.boot_s:.0f} s; sessions last {ttl:g} s"
+        text = f"the server boots in {facts.boot_s:.0f} s; store sessions last {ttl:g} s"
         if facts.boot_s < ttl:
             text += ": such a fast reboot is detected by its boot id, before the session expires"
         yield Check("boot-time", name, Result.PASS, text)
@@ -612,7 +617,7 @@ def _relations(context: CheckContext) -> Iterator[Check]:
         fit = [s for s in specs.eligible_servers(name) if s in specs.eligible_servers(leader)]
         free = [s for s in fit if s in context.live and not cordon_words(s, context.records)]
         if left := [s for s in free if s != here and s not in taken]:
-            yield Check("relations", name, Result.PASS, f"could go to {', '.join(left)}")
+            yield Check("relations", name, Result.PASS, f"it could fail over to {', '.join(left)}")
             continue
         text = (
             f"if {here} fails, no remaining server satisfies the group's `with` and `apart` rules"
@@ -632,7 +637,7 @@ def _readiness(context: CheckContext) -> Iterator[Check]:
             look = f"clusterctl describe group/{one.group}"
             yield Check("readiness", name, Result.WARN, str(one), look)
         if not lacks:
-            yield Check("readiness", name, Result.PASS, "could start every group that may run here")
+            yield Check("readiness", name, Result.PASS, "it could start all of its eligible groups")
     for group in sorted(context.specs.groups):
         for warning in warnings_of(group, records):
             yield Check("coverage", group, Result.WARN, warning.text)
@@ -648,7 +653,7 @@ def _stray_checks(context: CheckContext) -> Iterator[Check]:
         if specs.resources_of(group) and not (group in owned and owned[group].owner == server)
     }
     for name in not_checking(context.records, standbys):
-        text = "is not checked for stray instances: its agent is stopped or too old"
+        text = "the server is not checked for stray instances: its agent is stopped or too old"
         yield Check("strays", name, Result.WARN, text, f"clusterctl describe server/{name}")
 
 
@@ -658,7 +663,7 @@ def _differences(context: CheckContext) -> Iterator[Check]:
     for text in found:
         yield Check("versions", "cluster", Result.WARN, text)
     if not found and reports(context.records):
-        text = "programs and units of resources are the same on all servers"
+        text = "the programs and systemd units of all resources are the same on all servers"
         yield Check("versions", "cluster", Result.PASS, text)
 
 
@@ -667,7 +672,7 @@ def _upgrade(context: CheckContext) -> Iterator[Check]:
     for name in context.live:
         session, status = context.records.sessions[name], context.records.server_status.get(name)
         if not session.vocabulary:
-            text = "its agent is older than 0.3.0, and keeps the old rules for holds and failovers"
+            text = "its agent predates 0.3.0, and keeps the old `agent hold` and failover rules"
             yield Check("upgrade", name, Result.WARN, text, "upgrade its agent")
         elif status is not None and status.old_pulse and status.boot_id == session.boot_id:
             text = "its heartbeat daemon predates 0.3.0, and keeps the old hold and failover rules"

@@ -105,7 +105,7 @@ def judge(wanted: Sequence[Need], answers: Mapping[str, PortAnswer]) -> Iterator
             if blocked:
                 result = Result.FAIL if vital and len(blocked) == len(by_network) else Result.WARN
                 networks = ", ".join(blocked)
-                text = f"cannot reach TCP {port} of {target} on {networks} ({purpose})"
+                text = f"the server cannot reach TCP {port} of {target} on {networks} ({purpose})"
                 problems.append(
                     Check(CHECK, source, result, text, f"on {target}: nft list ruleset")
                 )
@@ -113,7 +113,7 @@ def judge(wanted: Sequence[Need], answers: Mapping[str, PortAnswer]) -> Iterator
             text = "not all ports could be tested from here"
             problems.append(Check(CHECK, source, Result.WARN, text, "clusterctl doctor"))
         yield from problems or [
-            Check(CHECK, source, Result.PASS, "reaches the ports that it needs")
+            Check(CHECK, source, Result.PASS, "all required ports are reachable")
         ]
 
 

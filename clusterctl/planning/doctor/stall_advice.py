@@ -50,7 +50,7 @@ def findings(
     )
     usual = PROFILES[timing.profile].stall_tolerance
     if spec.stall_tolerance is None and tolerance < usual:
-        text += "; the Cluster sets custom timings, so a short stall gets a server fenced"
+        text += "; the Cluster sets custom timings, so a server that hangs briefly is fenced"
         yield Finding("stall-tolerance", "cluster", text, command(f"stallTolerance={usual:g}s"))
     else:
         yield Finding("stall-tolerance", "cluster", text)
@@ -63,7 +63,10 @@ def findings(
             yield Finding("hypervisor", server, text, command("profile=virtual"))
     survived_s = max(tolerance, timing.silence + timing.challenge_timeout)
     for server, stall_s in sorted(stalls.items()):
-        text = f"longest stall seen: {stall_s:.2f} s; an owner is fenced after {survived_s:g} s"
+        text = (
+            f"the longest observed stall was {stall_s:.2f} s; a server that owns groups is fenced "
+            f"after {survived_s:g} s"
+        )
         wanted = min(MAX_TOLERANCE_S, math.ceil(2 * stall_s))
         is_close = 2 * stall_s > survived_s and wanted > tolerance
         yield Finding("stalls", server, text, command(f"stallTolerance={wanted}s") * is_close)

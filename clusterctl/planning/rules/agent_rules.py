@@ -65,7 +65,7 @@ def _problems(
     """
     for name, value in spec.parameters.items():
         if _SECRET.search(name.lower()) and isinstance(value, str):
-            text = "everybody who may read the specs can read it; put it into a file of mode 0600"
+            text = "anyone who reads the specs sees this secret; put it into a file of mode 0600"
             text += f" on each server and write {{file: PATH}} for {name}"
             yield item.problem((*PARAMETERS, name), text, "W0625")
     known = [one.agents[spec.agent] for one in said.values() if spec.agent in one.agents]
@@ -137,5 +137,5 @@ def _times(item: LoadedObject, spec: Ocf, metadata: AgentMetadata) -> Iterator[S
         action = metadata.action(name, depth)
         if seconds is not None and action is not None and seconds < action.timeout_s:
             advised = format_duration(action.timeout_s)
-            text = f"{spec.agent} advises at least {advised} for its {name}"
+            text = f"{spec.agent} recommends a timeout of at least {advised} for its {name} action"
             yield item.problem(("spec", field), text, "W0627")

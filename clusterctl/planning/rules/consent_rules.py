@@ -14,7 +14,7 @@ from specs.spec_set import LoadedObject, SpecSet
 def check_consent(
     specs: SpecSet, item: LoadedObject, resource: Resource, is_new: bool, records: StoredRecords
 ) -> Iterator[SpecProblem]:
-    """Yield a warning if the disk never ran and lacks its consent. `is_new` means that no resource
+    """Yield a warning if an unused disk has no `formatConsent`. `is_new` means that no resource
     of this name was applied before."""
     name, group = resource.metadata.name, resource.spec.group
     if not resource.spec.lacks_consent:

@@ -80,7 +80,7 @@ def _watchdogs(proposal: Proposal, facts: Mapping[str, ServerFacts]) -> Iterator
             continue
         device = watchdog.device
         if turns > 1 and armed >= supported:
-            text = f"{device} of {name} counts down twice, so a reset can take {least:g}s"
+            text = f"{device} of {name} runs its timeout twice, so a reset can take {least:g}s"
         else:
             text = f"{device} of {name} supports no timeout below {least:g}s and will use that"
         if timing is not None and not fits:
@@ -161,7 +161,7 @@ def _too_small(
         if room is not None and room < needed:
             text = f"{use.name} has {room} bytes on {server}, but size is {mirror.size}"
             if needed > mirror.size:
-                text += f" and the mirror itself needs {SHARED_METADATA}"
+                text += f" and the mirror's metadata needs {SHARED_METADATA}"
             text += largest(rooms) if mirror.two_servers else ""
             item = specs.objects[ObjectRef("Resource", name)]
             yield item.problem(("spec", "size"), text, "E0313")

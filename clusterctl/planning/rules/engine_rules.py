@@ -14,7 +14,7 @@ from specs.spec_set import ObjectRef, SpecSet
 
 
 def engine_of(name: str, specs: SpecSet, mirrors: Mapping[str, MirrorRecord]) -> str | None:
-    """Return the engine of a mirror that the cluster has or had; None if that is not known."""
+    """Return the replication engine of an existing or deleted mirror, or None if unknown."""
     if name in mirrors and mirrors[name].engine:
         return mirrors[name].engine
     # Records up to 0.2.0 do not name the engine. The ids of DRBD are in upper case there,

@@ -47,7 +47,7 @@ def with_data(change: Change) -> set[str]:
 
 
 def check_existing_data(change: Change) -> Iterator[SpecProblem | Hold]:
-    """Yield the effects of new mount points, and of disks that are new to their mirror."""
+    """Yield warnings about existing data that new mounts would hide or new mirrors overwrite."""
     old, new = change.proposal.old, change.proposal.new
     for resource in change.survey.resources:
         name, mirror = resource.metadata.name, resource.spec.mirror()
@@ -116,7 +116,9 @@ def _first_copy(change: Change, name: str, found: Mapping[str, ExistingData | No
         return f"both sides keep the data of mirror {mirrored[current[0]]}; nothing is overwritten"
     if len(sources) != 1:
         how = f"{discard} SERVER" if len(used) == 2 else f"clusterctl mirror promote {name}"
-        text = f"nothing is overwritten, and the group stays down until you choose with: {how}"
+        text = (
+            f"nothing is overwritten, and the group stays down until you choose a side with: {how}"
+        )
         return "; ".join((*shown, text))
     source, target = sources[0], next(server for server in found if server not in sources)
     if target not in used:

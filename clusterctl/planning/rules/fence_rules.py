@@ -60,7 +60,7 @@ def check_fences(
         if powerless := without_a_switch(specs, types, name):
             found.append(item.problem(LEVELS, powerless, "W0617", at="key"))
         elif doubt := doubt_of(specs, records, types, name, _unchanged(proposal, types, name)):
-            text = f"if {name} is found powered off, its groups wait for an operator: "
+            text = f"if {name} is found already powered off, its groups wait for an operator: "
             text += f"{doubt.reason}; next: {doubt.next_command}"
             found.append(item.problem(LEVELS, text, "W0616", at="key"))
     found.sort(key=lambda p: (p.file, p.line, p.column, p.path, p.code, p.message))
@@ -155,8 +155,8 @@ def without_a_switch(specs: SpecSet, types: TypeCatalogue, name: str) -> str:
     fencing = specs.servers[name].spec.fencing
     programs = [str(x.get("program") or x.get("type")) for x in fencing.levels] if fencing else []
     return (
-        f"{', '.join(programs)} cannot power off {name}, at most isolate it, so its "
-        "groups wait for an operator; add the fence agent of its BMC, PDU, hypervisor or cloud"
+        f"{', '.join(programs)} can only isolate {name}, not power it off, so its groups wait for "
+        "an operator; add the fence agent of its BMC, PDU, hypervisor or cloud"
     )
 
 
@@ -214,7 +214,7 @@ def doubt_of(
         if not device.tells_whose:
             program = level.get("program") or level.get("type")
             text = f"{program} cannot tell which server it powers off"
-            doubts.append(Doubt(text, "add a level that can (ipmi, redfish)"))
+            doubts.append(Doubt(text, "add an ipmi or redfish fence level, which can"))
             continue
         test = _newest_test(records, name, number) if tested is None or number in tested else None
         found = _doubt_of_bmc(records, name, ", ".join(sorted(device.outlets())), test)
@@ -243,11 +243,11 @@ def _doubt_of_bmc(
         return Doubt(f"{outlets} reports no GUID", "update its firmware")
     if not identity.uuid or says_nothing(identity.uuid):
         return Doubt(
-            f"the firmware of {name} reports no UUID", f"set guid: {test.guid} in this level"
+            f"the firmware of {name} reports no UUID", f"set guid: {test.guid} in this fence level"
         )
     if is_its_own(identity, test.guid):
         return None
-    text = f"{outlets} reports GUID {test.guid}, the firmware of {name} {identity.uuid}"
+    text = f"{outlets} reports GUID {test.guid}, but the firmware of {name} reports {identity.uuid}"
     return Doubt(text, f"{drill}, or set guid: {test.guid} in this level")
 
 

@@ -39,7 +39,7 @@ def largest(rooms: Mapping[str, int | None]) -> str:
     known = [room for room in rooms.values() if room is not None]
     if not known or len(known) < len(rooms):
         return ""
-    return f"; {format_size(min(known) // 4096 * 4096)} fit on both"
+    return f"; at most {format_size(min(known) // 4096 * 4096)} fits on both servers"
 
 
 def check_growth(

@@ -1,6 +1,6 @@
-"""Refuses changes that would let other servers take over the groups of a server on hold.
+"""Refuses changes that would let other servers take over from a server in `agent hold`.
 
-A server on hold keeps its groups running while it is disconnected. It does not learn of the change,
+Such a server keeps its groups running while it is disconnected. It does not learn of the change,
 so a group could run twice until the hold ends.
 """
 
@@ -14,7 +14,7 @@ from specs.spec_set import SpecSet
 
 
 def refuse_exposing_held_groups(change: Change) -> None:
-    """Raise `Failure` (5) if the change would allow a takeover from a server that is on hold.
+    """Raise `Failure` (5) if the change would allow a takeover from a server in `agent hold`.
 
     That is the case if one of its groups gets the proof `none` or a fence device.
     """
@@ -24,7 +24,7 @@ def refuse_exposing_held_groups(change: Change) -> None:
         if hold is None or hold.until_wall <= time.time():
             continue
         if not _is_exposed(old, group, hold.server) and _is_exposed(new, group, hold.server):
-            text = f"refused: group/{group} could run twice while {hold.server} is on hold"
+            text = f"refused: group/{group} could run twice while {hold.server} is in `agent hold`"
             release = f"clusterctl agent release --server {hold.server}"
             raise Failure(text, ExitCode.REFUSED, release)
 

@@ -23,7 +23,7 @@ def check_init_profile(proposal: Proposal) -> Iterator[SpecProblem]:
         return  # not a server of the cluster
     if str(ref) in proposal.texts and facts.cluster == ref.name and facts.profile != "default":
         text = (
-            f"the cluster was created with --profile {facts.profile}, but only the Cluster's "
-            f"profile counts: write timing: {{profile: {facts.profile}}}"
+            f"the cluster was created with --profile {facts.profile}, but only the profile in the "
+            f"Cluster spec has an effect: write timing: {{profile: {facts.profile}}}"
         )
         yield proposal.new.objects[ref].problem(("metadata", "name"), text, "W0401")

@@ -45,8 +45,9 @@ def check_lineage(change: Change) -> Iterator[SpecProblem | Hold]:
                 yield item.problem(path, text, "E0330")
             elif former.name == name and not former.disks and any(o and o.mirror for o in found):
                 text = (
-                    f"{name} continues a deleted mirror whose disks an older version did not "
-                    "record; unless these are the same disks, use a new name and metadataFile"
+                    f"{name} has the name of a deleted mirror whose disks were not recorded by "
+                    "the older version; unless these are the same disks, use a new name and "
+                    "metadataFile"
                 )
                 yield Hold("unknown-disks", f"resource/{name}", text)
             elif not kept or (former.spec is None and is_erased):

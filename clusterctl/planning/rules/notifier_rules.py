@@ -53,5 +53,5 @@ def _listeners(specs: SpecSet) -> Iterator[SpecProblem]:
             message = f"port {spec.port} belongs to the store: choose another, such as 7480"
             yield item.problem(("spec", "port"), message, "E0309")
         if (first := taken.setdefault((spec.network, spec.port), name)) != name:
-            message = f"listener/{first} already has port {spec.port} there"
+            message = f"listener/{first} already uses port {spec.port} on that network"
             yield item.problem(("spec", "port"), message, "E0309")

@@ -65,7 +65,7 @@ def propose(
 def removal(
     stored: StoredSet, types: TypeCatalogue, refs: Collection[ObjectRef], *, cascade: bool = False
 ) -> Proposal:
-    """Return the result of removing objects. Raises `Failure` (5) while others need them."""
+    """Return the proposal that removes objects. Raises `Failure` (5) if others refer to them."""
     old = load_stored(stored, types)
     whole = _with_members(old, refs)
     removed = whole if cascade else frozenset(refs)
@@ -84,7 +84,7 @@ def removal(
 
 
 def _with_members(specs: SpecSet, refs: Collection[ObjectRef]) -> frozenset[ObjectRef]:
-    """Return the objects, the resources of those that are groups, and the monitors of them all."""
+    """Return the objects plus their dependants: the resources of groups, and all their monitors."""
     groups = (ref.name for ref in refs if ref.kind == "Group")
     resources = (one.metadata.name for group in groups for one in specs.resources_of(group))
     found = {*refs, *(ObjectRef("Resource", name) for name in resources)}
@@ -94,7 +94,7 @@ def _with_members(specs: SpecSet, refs: Collection[ObjectRef]) -> frozenset[Obje
 
 
 def replacement(stored: StoredSet, target: StoredSet, types: TypeCatalogue) -> Proposal:
-    """Return the result of going back to the specs of `target`."""
+    """Return the proposal that rolls the specs back to the revision `target`."""
     old, new = load_stored(stored, types), load_stored(target, types)
     removed = frozenset(set(old.objects) - set(new.objects))
     texts = {
@@ -133,7 +133,7 @@ def _refuse_foreign(stored: StoredSet, names: Iterable[str], source: str) -> Non
     if not foreign:
         return
     lines = (
-        f"{short(name)} belongs to source {owner!r}, but you apply as {source!r}"
+        f"{short(name)} belongs to source {owner!r}, but you are applying as source {source!r}"
         for name, owner in foreign
     )
     name, owner = foreign[0]
@@ -142,5 +142,5 @@ def _refuse_foreign(stored: StoredSet, names: Iterable[str], source: str) -> Non
         " or leave these objects out of your files"
     )
     if owner == "sync":
-        ways = f"change the files that the cluster follows, or: {override_command(short(name))}"
+        ways = f"change the files in the sync source, or: {override_command(short(name))}"
     raise Failure("\n".join(lines), ExitCode.CONFLICT, ways)

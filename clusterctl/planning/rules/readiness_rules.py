@@ -113,8 +113,8 @@ def _unanswered(
         if servers:
             item = specs.objects[ObjectRef("Resource", resource.metadata.name)]
             text = (
-                f"{' and '.join(servers)} did not say within {REPLY_TIMEOUT_S:g} s what is missing "
-                "there; clusterctl status shows it later"
+                f"{' and '.join(servers)} did not report missing prerequisites within "
+                f"{REPLY_TIMEOUT_S:g} s; clusterctl status will show them later"
             )
             return [item.problem(("spec",), text, "W0629", at="key")]
     return []

@@ -1,4 +1,4 @@
-"""Defines what an admission rule receives and what it may find."""
+"""Defines the inputs and results of admission rules, which check each change of the specs."""
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field

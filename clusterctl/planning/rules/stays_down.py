@@ -112,5 +112,5 @@ def _obstacles(snapshot: Snapshot, records: StoredRecords, group: str) -> dict[s
 def _text(group: str, obstacles: Mapping[str, str], *, restarts: bool) -> str:
     why = "; ".join(f"{server}: {reason}" for server, reason in sorted(obstacles.items()))
     if restarts:
-        return f"group/{group} stays down: no server could start it ({why})"
-    return f"group/{group} stays down after its next stop: no server could start it ({why})"
+        return f"group/{group} would stay down: no server could start it ({why})"
+    return f"group/{group} would stay down after its next stop: no server could start it ({why})"

@@ -17,6 +17,7 @@ def check_stop_timeouts(change: Change) -> Iterator[SpecProblem]:
         limit_s = resource.spec.stop_timeout  # None in types that ask their unit or agent
         if str(ref) in change.proposal.texts and limit_s and took_s.get(name, 0.0) > limit_s:
             text = (
-                f"its last stop took {took_s[name]:.1f} s; a stop that times out resets the server"
+                f"the resource's last stop took {took_s[name]:.1f} s; a stop that times out "
+                "resets the server"
             )
             yield specs.objects[ref].problem(("spec", "stopTimeout"), text, "W0652")

@@ -31,7 +31,7 @@ SPEC_RULES: tuple[Rule[SpecCheck], ...] = (
         "consistency",
         lambda p: check(p.new) if p.new.objects else (),
         exempt={
-            Entrance.CHECK: "The files may be only part of the specs, so it uses check_partial."
+            Entrance.CHECK: "The files may be only part of the specs, so check_partial is used."
         },
     ),
     Rule("volumes", lambda p: check_moves(p.old, p.new)),

@@ -1,4 +1,4 @@
-"""Runs the admission rules and collects what they find."""
+"""Runs the admission rules on a change of the specs, and collects their errors and warnings."""
 
 import asyncio
 from collections.abc import Awaitable, Iterable
@@ -33,7 +33,7 @@ class Admission:
 
 
 def spec_problems(proposal: Proposal, entrance: Entrance) -> list[SpecProblem]:
-    """Return the errors and warnings of the rules that need no cluster."""
+    """Return the errors and warnings of the rules that need only the specs, not the live state."""
     rules = (rule for rule in SPEC_RULES if entrance not in rule.exempt)
     return [one for rule in rules for one in _weighed(rule, entrance, rule.check(proposal))]
 
@@ -47,7 +47,7 @@ async def admit(
     *,
     stop: bool,
 ) -> Admission:
-    """Run the rules that need the cluster. Raises `SpecErrors` with the errors of all of them."""
+    """Run the rules that need the live cluster state. Raises `SpecErrors` with all errors."""
     wall = connection.clock.wall()
     survey = await survey_servers(connection, proposal, records)
     effects = await asyncio.to_thread(forecast, proposal, records, wall)

@@ -140,7 +140,7 @@ def _refusal(
             text = f"the agent of {names} cannot read {what}; "
             text += f"install {one.package} there and restart the agent"
     if not is_sure:
-        text = f"the agent of {names} has not reported yet whether it reads {what}; try again soon"
+        text = f"the agent of {names} has not yet reported support for {what}; try again soon"
     where = f"{item.source}:{item.line}"
     return Failure(f"refused: {where}: {text}", ExitCode.REFUSED, "clusterctl agent status")
 

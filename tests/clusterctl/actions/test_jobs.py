@@ -41,10 +41,10 @@ def job(**fields: Any) -> Job:
     ("schedule", "said"),
     [
         ("*/5 * * * *", "syntax of cron"),
-        ("25:00", "no schedule"),
+        ("25:00", "not a valid schedule"),
         ("daily Europe", "time zone"),
         ("daily Europe/Berln", "time zone"),
-        (" ", "no schedule"),
+        (" ", "not a valid schedule"),
         ("*-02-30", "does not exist"),
     ],
 )

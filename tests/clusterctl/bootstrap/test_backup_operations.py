@@ -137,7 +137,10 @@ def test_a_backup_of_an_older_release_says_what_it_lacks(tmp_path: Path) -> None
     path = str(save(tmp_path / "old.backup", {KEYS.head: b"{}"}))
     status, text, _ = in_process("backup", "show", path)
     assert status == 0
-    assert "older release that saved it: users, tokens, audit, pauses, drains, sync state" in text
+    assert (
+        "an older release saved this backup: users, tokens, audit, pauses, drains, sync state"
+        in text
+    )
     assert "accounts" in json.loads(in_process("backup", "show", path, "-o", "json")[1])["omitted"]
 
 

@@ -147,7 +147,9 @@ def test_an_object_of_another_source_is_a_conflict(cluster: FakeCluster) -> None
     path = cluster.file("web.yaml", WEB)
     result = cluster.run("apply", "-f", path, "--source", "gitops")
     assert result.code == 4
-    assert "group/web belongs to source 'cli', but you apply as 'gitops'" in result.err
+    assert (
+        "group/web belongs to source 'cli', but you are applying as source 'gitops'" in result.err
+    )
     assert "--force-conflicts" in result.err
     assert cluster.run("apply", "-f", path, "--source", "gitops", "--dry-run").code == 4
     assert cluster.run("apply", "-f", path, "--source", "gitops", "--force-conflicts").code == 0

@@ -49,7 +49,7 @@ def test_a_rehearsal(
     assert (done.returncode, bool(shop["outageSeconds"])) == (
         (0, True) if shop["after"] else (1, False)
     )
-    assert ("expected otherwise" not in done.stdout) == foreseen
+    assert ("predicted a different outcome" not in done.stdout) == foreseen
     assert list(folder.iterdir()) == [specs]
 
 
@@ -59,7 +59,7 @@ def test_a_rehearsal_that_is_ended_leaves_nothing(tmp_path_factory: pytest.TempP
     command = [sys.executable, "-m", "clusterctl", "rehearse", "-f", specs, "--kill", "alpha"]
     environment = {**os.environ, "TMPDIR": str(folder)}
     with subprocess.Popen(command, env=environment, stderr=subprocess.PIPE, text=True) as process:
-        assert any("making the faults" in line for line in process.stderr)
+        assert any("injecting the faults" in line for line in process.stderr)
         (lab,) = folder.glob("clusterctl-*")
         process.terminate()
         assert (process.stderr.read(), process.wait()) == ("interrupted\n", 130)

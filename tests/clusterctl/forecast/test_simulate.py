@@ -143,4 +143,4 @@ def test_a_rehearsal_names_the_pause_that_its_lab_lacks() -> None:
     specs = specs_of(load([Source("s", site().encode())], Registry.discover()), 1)
     records = StoredRecords(pauses={"cluster": Pause(target="cluster", for_s=60)})
     notes = states_left_out(Subject(specs, {}, WALL, records))
-    assert list(notes) == ["not in the lab: the pause of cluster"]
+    assert list(notes) == ["the lab does not reproduce the pause of cluster"]

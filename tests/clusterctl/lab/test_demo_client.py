@@ -48,7 +48,7 @@ async def test_a_client_that_nobody_answers_is_ended() -> None:
     client._argv = program(TO_THE_SAME)
     client._limit_s = 5.0
     client.until = lambda *_: until(client, 0.2)  # type: ignore[method-assign]
-    with pytest.raises(Failure, match="nothing answered"):
+    with pytest.raises(Failure, match="did not answer"):
         async with client:
             raise AssertionError
     assert client._process is not None
@@ -56,4 +56,6 @@ async def test_a_client_that_nobody_answers_is_ended() -> None:
 
 
 async def until(client: Client, limit_s: float) -> None:
-    await Client.until(client, lambda: client._is_ready, "nothing answered the client", limit_s)
+    await Client.until(
+        client, lambda: client._is_ready, "the service did not answer the demo's client", limit_s
+    )

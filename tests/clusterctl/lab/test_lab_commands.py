@@ -67,7 +67,7 @@ def test_a_folder_is_shown_as_a_whole() -> None:
 
 @pytest.mark.parametrize("place", ["/etc/lab", "/var/tmp/lab", "/run/lab"])
 def test_a_place_that_every_server_has_for_itself_is_refused(place: str) -> None:
-    with pytest.raises(plan.LabError, match="cannot lie in"):
+    with pytest.raises(plan.LabError, match="cannot be under"):
         up.make_plan(Path(place), "demo", 3)
 
 

@@ -147,7 +147,7 @@ async def test_what_the_store_does_not_take_is_sent_once_by_its_server(
         senders.store(lost.model_copy(update={"fields": {"notified": ["ops"]}}))
         await senders.fail("a")
     assert senders.told == ["n3 server/n3", "n1 group/a"]
-    assert "its own only" in senders.got[0].text
+    assert "only its own events" in senders.got[0].text
 
 
 async def test_a_password_that_a_program_printed_is_not_sent(cluster: FakeCluster) -> None:

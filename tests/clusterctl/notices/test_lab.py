@@ -65,7 +65,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabUnderTest]:
 
 def test_every_server_can_send(lab: LabUnderTest) -> None:
     assert len(json.loads(ctl("notify", "test", "-o", "json"))) == 9
-    assert sorted(one["sender"] for one in notices(lab, "is testing")) == list(SERVERS)
+    assert sorted(one["sender"] for one in notices(lab, "sent this test message")) == list(SERVERS)
 
 
 def test_prometheus_reads_the_metrics_and_the_dashboards_queries(lab: LabUnderTest) -> None:
@@ -136,7 +136,7 @@ def test_without_the_store_clients_are_served_and_people_told(lab: LabUnderTest)
         lost = f'agent_session{{cluster="{lab.plan.name}",server="{here}"}} 0'
         eventually(lambda: lost in get(lab, f"{url}/metrics"), "the permit is gone", 60)
         eventually(lambda: balanced(lab) == here and get(lab, f"{url}/groups/shop"), "it serves")
-        eventually(lambda: notices(lab, "its own only"), "the servers tell by themselves")
+        eventually(lambda: notices(lab, "only its own events"), "the servers tell by themselves")
         lab.output("n1", "clusterctl", "report", "--file", "/srv/alone")
         assert "session_renewal_failed" in unpacked(shared(lab, "alone"))["timeline.txt"]
     finally:

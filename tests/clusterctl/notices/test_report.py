@@ -86,5 +86,5 @@ def test_without_the_store_a_server_reports_its_own(cluster: FakeCluster, tmp_pa
     config = AgentConfig(cluster="demo", server="n1", endpoints=("http://memory:1",), **places)
     cluster.file("agent.yaml", dump_config(config))
     cluster.file("events.jsonl", event("session_lost", WALL - 5).to_bytes() + b'\n{"cut')
-    assert "make a report on each" in cluster.run(*report).err
+    assert "run `clusterctl report` on each server" in cluster.run(*report).err
     assert "session_lost" in unpacked(tmp_path / "r")["timeline.txt"]

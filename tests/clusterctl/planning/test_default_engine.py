@@ -47,7 +47,7 @@ def test_drbd_is_written_with_what_it_gives_up(cluster: FakeCluster, recipe: str
     report(cluster.applied(), "drbd")
     more = ("--image", "/root/a.qcow2") if recipe == "vm" else AT
     result = cluster.run("create", recipe, "db", *TWO, *more, "--engine", "drbd")
-    assert (result.code, "could not be asked" in result.err) == (0, False)
+    assert (result.code, "could not be queried" in result.err) == (0, False)
     for words in ("engine: drbd", "growing", "standby loses its disk", "--engine own"):
         assert words in result.out.replace("\n  # ", " ")
 
@@ -87,7 +87,7 @@ def test_what_was_created_without_the_store_is_refused(
     served(cluster, generation)
     cluster.store_errors.append(Unavailable("away"))
     blind = create(cluster)
-    assert "could not be asked (away)" in blind.err
+    assert "could not be queried (away)" in blind.err
     cluster.store_errors.clear()
     for command in ("diff", "apply"):
         result = piped(cluster, blind.out, command)

@@ -169,7 +169,7 @@ def test_of_a_hybrid_disk_each_server_needs_only_that_of_its_server_group(
     status, errors = applied(told, HYBRID)
     assert status == 2
     assert "/dev/vg0/left has 104857600 bytes on n1" in errors
-    assert "the mirror itself needs 67108864" in errors
+    assert "the mirror's metadata needs 67108864" in errors
     tell(told, "n1", GOOD)
     assert "n1 has no device /dev/vg0/left" in applied(told, HYBRID)[1]
 
@@ -194,7 +194,7 @@ spec:
     assert "set sessionTTL: 25s, stallTolerance: 4s" in said, "what has to change with it"
     told.put(KEYS.server_facts("n1"), ServerFacts(server="n1", boot_id="b", watchdog_turns=2))
     said = applied(told, server.replace("1s", "2s"))[1]
-    assert "counts down twice, so a reset can take 10s" in said
+    assert "runs its timeout twice, so a reset can take 10s" in said
     assert "set sessionTTL: 26s, stallTolerance: 4s" in said
     advised = "timing={sessionTTL: 26s, stallTolerance: 4s}"
     assert told.run("set", "cluster/demo", advised).code == 0

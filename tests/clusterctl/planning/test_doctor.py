@@ -181,7 +181,7 @@ def test_an_older_agent_or_pulse_is_named(healthy: FakeCluster) -> None:
     older = Session(server="n1", boot_id="boot-n1", incarnation="i", lease=1)
     healthy.put(KEYS.session("n1"), older)
     healthy.put(KEYS.server_status("n2"), status("n2", old_pulse=True))
-    assert "its agent is older" in found(healthy, "upgrade", "n1")["reason"]
+    assert "its agent predates" in found(healthy, "upgrade", "n1")["reason"]
     assert found(healthy, "upgrade", "n2")["next"] == "clusterctl server reboot n2"
 
 
@@ -345,7 +345,7 @@ def test_a_group_that_would_find_no_server_apart_from_another(healthy: FakeClust
     assert healthy.run("apply", "-f", healthy.file("dns.yaml", DNS)).code == 0
     healthy.put(KEYS.group("dns"), Ownership(group="dns", epoch=1, owner="n2", boot_id="boot-n2"))
     check = found(healthy, "relations", "dns")
-    assert (check["result"], check["reason"]) == ("PASS", "could go to n3")
+    assert (check["result"], check["reason"]) == ("PASS", "it could fail over to n3")
     healthy.remove(KEYS.session("n3"))
     check = found(healthy, "relations", "dns")
     assert check["result"] == "WARN"

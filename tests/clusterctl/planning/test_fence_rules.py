@@ -115,7 +115,7 @@ def test_a_pill_for_another_server_is_refused(real: FakeCluster) -> None:
 def test_what_cannot_tell_whose_power_it_switches_is_a_warning(real: FakeCluster) -> None:
     status, errors = apply(real, server("n1", PDU.format("7")))
     assert (status, "servers.yaml:7:" in errors) == (0, True)
-    assert "if n1 is found powered off, its groups wait for an operator" in errors
+    assert "if n1 is found already powered off, its groups wait for an operator" in errors
     assert "fence_apc cannot tell which server it powers off" in errors
     assert apply(real, server("n1", PDU.format("7"), BMC.format(11))) == (0, "")
 
@@ -133,7 +133,7 @@ SCSI = "type: agent, program: fence_scsi, options: {devices: /dev/sdq}"
 def test_what_cuts_off_disks_only_switches_nobody_off(real: FakeCluster) -> None:
     status, errors = apply(real, server("n1", SCSI))
     assert (status, errors.count("[W0617]"), errors.count("[W0616]")) == (0, 1, 0)
-    assert "fence_scsi cannot power off n1" in errors
+    assert "fence_scsi can only isolate n1" in errors
     assert "FAIL" in doctor(real, "fence-device")
     assert apply(real, server("n1", SCSI, BMC.format(11))) == (0, "")
     assert "PASS" in doctor(real, "fence-device")

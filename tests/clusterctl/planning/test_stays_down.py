@@ -42,7 +42,7 @@ def plan(cluster: FakeCluster, text: str = TYPO) -> list[str]:
 def test_the_plan_promises_no_short_outage(cluster: FakeCluster) -> None:
     out = cluster.run("plan", cluster.file("new.yaml", TYPO)).out
     assert "web-server restarts on n1 (stays down)" in out
-    assert "group/web stays down: no server could start it (n1: /usr/bin/app is missing" in out
+    assert "group/web would stay down: no server could start it (n1: /usr/bin/app is missing" in out
 
 
 def test_one_server_is_enough_if_it_takes_groups(cluster: FakeCluster) -> None:
@@ -53,7 +53,7 @@ def test_one_server_is_enough_if_it_takes_groups(cluster: FakeCluster) -> None:
 
 
 def test_a_group_that_keeps_running_for_now_is_held_too(cluster: FakeCluster) -> None:
-    assert "stays down after its next stop" in plan(cluster, NEW)[0]
+    assert "would stay down after its next stop" in plan(cluster, NEW)[0]
     cluster.remove(KEYS.session("n3"))
     assert "after its next stop" in plan(cluster, SPECS.replace("[n1, n2]", "[n3]"))[0]
 

@@ -108,7 +108,7 @@ def test_any_name_stays_a_text(name: str, capsys: pytest.CaptureFixture[str]) ->
 @pytest.mark.parametrize(
     ("words", "message"),
     [
-        (("group", "web"), "say what the group runs"),
+        (("group", "web"), "name what the group runs"),
         (("group", "Web", *AT), "'Web' is not a name"),
         (("group", "a" * 60, *AT), "is not a name"),
         (("group", "web", "--address", "10.0.0.999"), "is not an IPv4 or IPv6 address"),
@@ -116,7 +116,7 @@ def test_any_name_stays_a_text(name: str, capsys: pytest.CaptureFixture[str]) ->
         (("group", "web", "--address", "127.0.0.1"), "not a unicast address"),
         (("group", "web", "--service", "a b"), "is not the name of a service"),
         (("group", "web", "--service", "a.b", "--service", "a-b"), "is already in"),
-        (("nfs", "docs", "--address", "10.0.0.9", *TWO), "say who may use the export"),
+        (("nfs", "docs", "--address", "10.0.0.9", *TWO), "name the clients of the export"),
         (("nfs", "docs", *AT, *TWO, "--client", "10.0.0.9/24"), "has host bits set"),
         (("nfs", "docs", *AT, *TWO, "--client", "fe80::1%a;b"), "names an interface"),
         (("web", "shop", *AT, "--config", "/etc"), "is specific to each server"),

@@ -46,7 +46,7 @@ def created(cluster: FakeCluster, name: str, *words: str) -> tuple[dict[str, Any
     [
         ({"n1": [15], "n2": [15], "n3": [16]}, 15, ""),
         ({"n1": [], "n2": [16]}, 16, ""),
-        ({"n1": [15]}, 15, "n2 did not say which PostgreSQL is installed"),
+        ({"n1": [15]}, 15, "n2 did not report which PostgreSQL is installed"),
         ({"n1": [], "n2": []}, 17, "no PostgreSQL was found"),
     ],
 )

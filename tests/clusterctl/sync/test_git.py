@@ -37,7 +37,7 @@ def test_nothing_is_read_in_the_middle_of_a_rebase_or_under_a_lock(site: Site) -
         commit(site.folder)
     site.sync()
     git(site.folder, "rebase", "--exec", "false", "HEAD~2", check=False)
-    assert "a rebase is under way" in site.sync("--yes").out
+    assert "a git rebase is in progress" in site.sync("--yes").out
     git(site.folder, "rebase", "--abort")
     site.save(".git/index.lock", "")
     site.save("more.yaml", group("more"))
@@ -55,7 +55,7 @@ def test_a_branch_is_followed_forward_and_back_only_with_a_yes(site: Site) -> No
     site.save("shop.yaml", "not committed: [")
     assert (site.sync(*remote).code, site.last.commit) == (0, second)
     git(top, "reset", "--hard", first)
-    assert "forced back" in site.sync(*remote).out
+    assert "force-pushed" in site.sync(*remote).out
     assert site.last.commit == second
     assert (site.sync(*remote, "--yes").code, site.last.commit) == (0, first)
 

@@ -213,7 +213,7 @@ def test_what_keeps_a_machine_from_moving_live_is_named() -> None:
         "spec: {group: one, type: floating-ip, address: 10.77.2.100/24}\n"
     )
     assert checked(named("a", "one"), address) == [
-        "a is stopped for each move, because ip cannot be live-migrated"
+        "a will be stopped at every move, because ip cannot be live-migrated"
     ]
 
 

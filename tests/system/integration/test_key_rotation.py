@@ -247,27 +247,27 @@ async def test_each_stage_waits_for_every_server_and_member(site: Site) -> None:
     old = certificates.stored_authority(first)
     old_heartbeats = cluster_key.read_keys(first)
     assert await site.begin() == ""
-    assert await site.advance() == "the new list of CAs is not yet on: n2, n3"
+    assert await site.advance() == "these servers do not have the new list of CAs yet: n2, n3"
     site.user = ""
     await site.follow("n2", "n3")
-    assert await site.advance() == "the new CA key is not yet on: n2"
+    assert await site.advance() == "these servers do not have the new CA key yet: n2"
     site.user = "root"
     await site.follow("n2")
     site.restart("n1", "n2")
-    assert await site.advance() == "the store member must be restarted on: n3"
+    assert await site.advance() == "etcd must be restarted on these servers: n3"
     assert member_restart.is_requested(site.layouts["n3"])
     assert renewal.issuers(first) == {old.fingerprint}
     site.restart("n3")
     assert await site.advance("n2") == Stage.SIGN
     assert await site.follow("n3") != []  # no service signs with the new CA yet
     await site.follow("n2")
-    assert await site.advance() == "certificates of the old CA are still in use on: n3"
+    assert await site.advance() == "these servers still use certificates of the old CA: n3"
     assert await site.follow("n3") == []
     assert not member_restart.is_requested(first)
     assert await site.advance() == Stage.DROP
     await site.follow(*NAMES)
     site.restart("n1", "n3")
-    assert await site.advance() == "the store member must be restarted on: n2"
+    assert await site.advance() == "etcd must be restarted on these servers: n2"
     site.restart("n2")
     for stage in (Stage.HEARTBEATS, Stage.HEARTBEATS, Stage.HEARTBEATS, Stage.DONE):
         assert await site.advance() == stage
@@ -322,7 +322,7 @@ async def test_a_new_key_is_made_only_if_all_are_lost_and_nobody_is_fenced(site:
         await first.replace_lost_key(await first.view())
     for layout in site.layouts.values():
         layout.cluster_key.write_text("damaged")
-    with pytest.raises(Failure, match="heartbeats are interrupted"):
+    with pytest.raises(Failure, match="heartbeats would be interrupted"):
         await first.replace_lost_key(await first.view())
     await site.put(KEYS.pause(pause_name(CLUSTER)), Pause(target=CLUSTER))
     await first.replace_lost_key(await first.view())
@@ -334,7 +334,7 @@ async def test_a_new_key_is_made_only_if_all_are_lost_and_nobody_is_fenced(site:
 
 async def test_no_rotation_begins_beside_an_older_agent(site: Site) -> None:
     await site.run_agent("n3", vocabulary="")
-    assert await site.begin() == "no agent of this version is running on: n3"
+    assert await site.begin() == "these servers run no agent of this version: n3"
     assert not site.layouts["n1"].key("ca-next").exists()
 
 

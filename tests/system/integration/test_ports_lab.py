@@ -34,7 +34,7 @@ def test_dropped_and_rejected_connections_are_named(tmp_path: Path) -> None:
         lab.output("n2", "nft", FIREWALL % (dropped["private"], rejected["public"]))
         wanted = [
             ("WARN", "cannot reach TCP 7401 of n2 on private (enrolment)"),
-            ("PASS", "reaches the ports that it needs"),
+            ("PASS", "all required ports are reachable"),
             ("WARN", "cannot reach TCP 7401 of n2 on public (enrolment)"),
         ]
         eventually(lambda: results() == wanted, "both are named", 60)

@@ -128,7 +128,7 @@ async def test_only_versions_that_nobody_can_read_are_given_up(
     assert await reset_files_key(connection, confirmed=True) == ["lost"]
     assert before.keys() - cluster.records(KEYS.config).keys() == {KEYS.config_head("lost")}
     assert id_of(own).encode() in cluster.records(KEYS.protection)[KEYS.protection]
-    with pytest.raises(Failure, match="no key is lost"):
+    with pytest.raises(Failure, match="the encryption keys are not lost"):
         await reset_files_key(connection, confirmed=True)
 
 

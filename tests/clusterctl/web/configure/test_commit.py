@@ -39,7 +39,7 @@ async def test_followed_objects_are_not_applied(person: Opener, site: Site, fold
     await syncer(site, folder).step()
     review = await (await person(WEB)).press(SAVE, RETRIES)
     assert not review.buttons.keys() & {"Apply", "Commit to git"}
-    for button, said in (("apply", "in that sync source"), ("commit", "no syncer accepts")):
+    for button, said in (("apply", "change it there"), ("commit", "no syncer accepts")):
         assert said in (await review.post(REVIEW, review.fields | {button: ""})).words
     assert await revision(site) == 2
 
@@ -92,7 +92,7 @@ async def test_nothing_but_the_edited_objects_is_overwritten(folder: Path, tmp_p
     (folder / "link.yaml").symlink_to(tmp_path / "outside.yaml")
     head, third = commit(folder.parent), Content(text=SCRIPT.replace("queue", "q"), files=new.files)
     for edits, said in (
-        (MOVE, "another version of group/web"),
+        (MOVE, "group/web differs between the files"),
         ({"Resource/queue": Edit(old=old, new=new)}, "resource/twin would change too"),
         ({"Resource/q": Edit(new=third)}, "a different file start.sh"),
         ({"Group/shop": Edit(old=Content(text=shop))}, "points outside the repository"),

@@ -57,10 +57,10 @@ async def test_nothing_is_written_that_is_invalid_or_overwrites(home: Page, file
     assert (await page.press("Save", {"text": GROUP % "web" + "  nonsense: 1\n"})).status == 422
     assert (await page.press("Save", {"text": GROUP % "renamed"})).status == 422
     taken = await new.press("Save", {"text": GROUP.replace("n1", "n3") % "db"})
-    assert "another version" in taken.words
+    assert "has changed in the files" in taken.words
     assert file.read_text() == BOTH
     file.write_text(theirs := BOTH.replace("n1", "n3"))
-    assert "another version" in (await page.press("Save", {"spec.servers": "n2"})).words
+    assert "has changed in the files" in (await page.press("Save", {"spec.servers": "n2"})).words
     assert file.read_text() == theirs
 
 

@@ -182,7 +182,7 @@ async def test_the_wizard_takes_drbd_only_on_request(
     await (await page.go(REVIEW)).press("Apply")
     text = await text_of(site, "Resource/db-disk")
     assert ("engine: drbd\n" in text) is bool(engine)
-    assert ("It gives up" in text) is bool(engine)
+    assert ("It does not support" in text) is bool(engine)
 
 
 @pytest.mark.long

@@ -84,7 +84,7 @@ class Walk:
         await self.input("timing.profile").select_option("wan")  # the browser takes its share
         await self.press("Save to the draft", "Review and apply it now", "Apply")
         await self.page.get_by_text("private: heard").nth(5).wait_for()
-        await self.look("networks", "receives heartbeats from every live server")
+        await self.look("networks", "heartbeats arrive from every live server")
 
     async def fencing(self) -> None:
         await self.press("Continue", "Continue")
