@@ -131,10 +131,10 @@ class Rollout:
         found = [self._of_group(group, effects) for group, effects in self._effects.items()]
         if not self._records.sessions:
             found.append(
-                Outcome("cluster", Result.FAILED, "no agent is running there to apply the change")
+                Outcome("cluster", Result.FAILED, "has no running agent to apply the change")
             )
         return found + [
-            Outcome(f"server/{name}", Result.PENDING, f"its agent has not read r{self._revision}")
+            Outcome(f"server/{name}", Result.PENDING, f"has not read r{self._revision}")
             for name in lagging(self._records, self._revision)
         ]
 

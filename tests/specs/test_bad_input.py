@@ -106,8 +106,8 @@ def test_a_wrong_value_is_named_at_its_place(
         ("%YAML 1.1\n---\na: on\n", "1:1", "this is YAML 1.2", "E0008"),
         ("a: *nobody\n", "1:4", "alias *nobody does not refer to a complete value", "E0007"),
         ("a: &a [*a]\n", "1:8", "alias *a does not refer to a complete value", "E0007"),
-        (GROUP + "spec: {}\n", "7:1", "spec: given twice, first on line 5", "E0005"),
-        (GROUP + "  servers: [n9]\n", "7:3", "spec.servers: given twice", "E0005"),
+        (GROUP + "spec: {}\n", "7:1", "spec: this key is given twice, first on line 5", "E0005"),
+        (GROUP + "  servers: [n9]\n", "7:3", "spec.servers: this key is given twice", "E0005"),
     ],
 )
 def test_text_without_a_meaning_is_refused_at_its_place(

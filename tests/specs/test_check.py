@@ -88,7 +88,7 @@ def test_resources_that_wait_for_each_other_are_named_in_a_circle() -> None:
         other,
     )
     problem = only(checked(*documents))
-    assert problem.message == "depends on itself: web-app -> web-ip -> zoo -> web-app"
+    assert problem.message == "the resource depends on itself: web-app -> web-ip -> zoo -> web-app"
     assert (problem.code, problem.path) == ("E0202", "spec.dependsOn[0]")
 
 

@@ -113,7 +113,7 @@ def test_aliases_are_expanded_and_share_nothing() -> None:
 def test_two_objects_of_one_name_are_refused_with_both_places() -> None:
     problem = only(refused(GROUP + "---\n" + GROUP))
     assert problem.code == "E0107"
-    assert str(problem).startswith("web.yaml:11:9  metadata.name: Group/web is already in ")
+    assert str(problem).startswith("web.yaml:11:9  metadata.name: Group/web is already defined in ")
     assert "web.yaml:1" in problem.message
 
 

@@ -45,7 +45,7 @@ def resource(fields: str, kind: str = "application") -> str:
 
 def test_a_list_whose_entries_are_comments_does_not_mean_all() -> None:
     assert str(only(refused(EMPTY))) == (
-        "web.yaml:6:3  spec.servers: found nothing, which would select the default: "
+        "web.yaml:6:3  spec.servers: the key has no value, which would select the default: "
         "all servers, by name; write "
         "a value, or leave the key out [E0104]"
     )

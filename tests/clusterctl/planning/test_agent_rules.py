@@ -122,8 +122,8 @@ def test_short_time_outs_and_plain_secrets_are_warned_of(servers: FakeCluster) -
     )
     assert code == 0
     assert (
-        "spec.startTimeout: heartbeat:share recommends a timeout of at least 40s for its start action"
-        in told
+        "spec.startTimeout: heartbeat:share recommends a timeout of "
+        "at least 40s for its start action" in told
     )
     assert "write {file: PATH} for password" in told
     assert "hunter2" not in told

@@ -56,7 +56,8 @@ def test_a_side_that_is_too_small_is_named_with_what_fits(told: FakeCluster) -> 
     status, errors = applied(told, grown(DATA))
     assert status == 2
     line = DATA.splitlines().index("  size: 64MiB") + 1
-    text = "has 83886080 bytes on n2, but size is 100663296; at most 80MiB fits on both servers [E0313]"
+    text = "has 83886080 bytes on n2, but size is 100663296; "
+    text += "at most 80MiB fits on both servers [E0313]"
     assert f"data.yaml:{line}:" in errors
     assert errors.endswith(text)
     assert applied(told, grown(DATA, "80MiB"))[0] == 0

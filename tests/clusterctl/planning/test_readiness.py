@@ -113,7 +113,8 @@ def test_a_server_that_does_not_answer_delays_an_apply_and_stops_nothing(
     result = reported.run("apply", "-f", reported.file("queue.yaml", NEW))
     assert result.code == 0
     assert "web can't go to n2: /usr/bin/app is missing there [W0628]" in result.err
-    text = "n1 did not report missing prerequisites within 0.2 s; clusterctl status will show them later"
+    text = "n1 did not report missing prerequisites within 0.2 s; "
+    text += "clusterctl status will show them later"
     assert f"queue.yaml:4:1  warning: spec: {text} [W0629]" in result.err
 
 
