@@ -44,7 +44,7 @@ COMMANDS: dict[str, dict[str, str]] = {
     },
     "Specs": {
         "create": "Print commented YAML for a new group.",
-        "diff": "Show what apply would change (exit 1 if anything).",
+        "diff": "Show what apply would change (exit 1 if there are changes).",
         "plan": "Show what apply would stop and start, and the downtime.",
         "check": "Validate spec files without a cluster.",
         "validate": "Alias for check.",
@@ -65,8 +65,8 @@ COMMANDS: dict[str, dict[str, str]] = {
         "topology": "Show servers, groups and resources as a tree.",
         "events": "Show the cluster's events in chronological order.",
         "wait": "Wait until an object reaches a state.",
-        "event": "Post a message or an external failure.",
-        "notify": "Send a test notification, or turn off a warning lamp.",
+        "event": "Record a message, or report a failure from an external monitor.",
+        "notify": "Send a test notification, or turn off a warning light.",
     },
     "Operations": {
         "operation": "List unfinished operations, or cancel one.",
@@ -82,7 +82,7 @@ COMMANDS: dict[str, dict[str, str]] = {
         "resume": "Leave maintenance mode.",
         "update": "Run a rolling update, one server at a time.",
         "server": "Reboot or shut down a server gracefully.",
-        "agent": "Show the agents, or put one on hold for maintenance.",
+        "agent": "Show the agents, or allow one to be stopped for maintenance.",
     },
     "Failure analysis": {
         "simulate": "Predict the effect of faults (exit 1 if a group stays down).",

@@ -53,7 +53,7 @@ file. If a failure has a known remedy, its last line starts with `next:`.
 
 
 def reference() -> str:
-    """Return the whole page."""
+    """Return the command reference as one Markdown page."""
     parts = [_INTRO, _section(cli, ["clusterctl"])]
     root = click.Context(cli, info_name="clusterctl")
     for heading, names in COMMANDS.items():

@@ -97,7 +97,7 @@ class AgentLink:
 
 
 async def wait(event: asyncio.Event, seconds: float | None) -> None:
-    """Wait until the event is set or the time is over, and clear the event."""
+    """Wait until the asyncio event is set or the timeout expires, then clear the event."""
     with suppress(TimeoutError):
         async with asyncio.timeout(seconds):
             await event.wait()

@@ -302,7 +302,7 @@ def test_an_engine_does_not_shrink_its_disk() -> None:
 
 def test_a_report_replaces_no_file(cluster: FakeCluster, tmp_path: Path) -> None:
     fill(tmp_path, "notes")
-    assert "name a new file" in cluster.run("report", "--file", str(tmp_path / "notes")).err
+    assert "specify a new file" in cluster.run("report", "--file", str(tmp_path / "notes")).err
     assert (tmp_path / "notes").read_text() == "precious"
 
 

@@ -43,7 +43,7 @@ Login = Literal["password", "pam", "oidc", "certificate"]
 
 
 class Account(Model, extra="ignore"):
-    """A user or a token. With `groups`, the role applies only to those groups."""
+    """A user account or an API token. With `groups`, the role applies only to those groups."""
 
     name: str
     role: Role
@@ -54,7 +54,7 @@ class Account(Model, extra="ignore"):
 
 
 class NewUser(Model):
-    """A user. Only `login: password` takes a password."""
+    """A request to create a user. A password is accepted only with `login: password`."""
 
     name: AccountName
     role: Role = Role.VIEWER
@@ -172,7 +172,7 @@ async def hide_passwords(vault: Vault) -> None:
 
             def without(old: StoredAccount | None, user: StoredAccount = user) -> StoredAccount:
                 if old != user:
-                    text = f"user {user.account.name} was changed meanwhile"
+                    text = f"user {user.account.name} was just modified"
                     raise Failure(text, ExitCode.CONFLICT, "try again")
                 return user.model_copy(update={"secret_hash": ""})
 
@@ -215,7 +215,7 @@ class Accounts:
         self._auditor, self._vault = auditor, auditor.vault
 
     async def all(self, area: str) -> list[Account]:
-        """Return the "users" or the "tokens", by name."""
+        """Return all accounts of one kind, "users" or "tokens", sorted by name."""
         found = await self._vault.all(self._vault.key(area), StoredAccount)
         return [found[key].account for key in sorted(found)]
 
@@ -268,7 +268,7 @@ class Accounts:
 
         def changed(old: StoredAccount | None) -> StoredAccount:
             if old is None or old.account != before:
-                raise Failure(f"user {name} was changed meanwhile", ExitCode.CONFLICT, "try again")
+                raise Failure(f"user {name} was just modified", ExitCode.CONFLICT, "try again")
             return old.model_copy(update=update)
 
         # Even viewers may change their own password, which must not evict other changes from the
@@ -295,7 +295,7 @@ class Accounts:
         return account
 
     async def end_sessions(self, name: str) -> int:
-        """End the sessions of an operator, who may have no account, and return their number."""
+        """End all sessions of a user, even one without an account, and return how many ended."""
         prefix = sessions_of(self._vault, name)
         count = len(await self._vault.all(prefix, Kept))
         entry = await self._auditor.entry("logout", f"user/{name}")
@@ -307,7 +307,8 @@ class Accounts:
     ) -> Account:
         if not NAME.fullmatch(new.name):
             text = (
-                "a name has up to 128 letters, digits and _.@+- and begins with a letter or digit"
+                "a name may have up to 128 letters, digits and _.@+- and must begin with a "
+                "letter or digit"
             )
             raise Failure(text, ExitCode.USAGE)
         account = Account(
@@ -323,7 +324,7 @@ class Accounts:
 
     async def _check_rights(self, account: Account, known: tuple[str, ...] = ()) -> None:
         if account.role is Role.ADMIN and account.groups:
-            text = "an admin can run anything as root, so groups cannot limit one"
+            text = "an admin cannot be limited to groups, because admins can run anything as root"
             raise Failure(text, ExitCode.USAGE)
         if added := set(account.groups) - set(known):
             objects = (await self._vault.connection.repository.read()).objects
@@ -335,7 +336,9 @@ class Accounts:
     ) -> None:
         look = f"clusterctl {kind} list"
         if len(await self.all(f"{kind}s")) >= MAX_ACCOUNTS:
-            raise Failure(f"the limit of {MAX_ACCOUNTS} is reached", ExitCode.REFUSED, look)
+            raise Failure(
+                f"the limit of {MAX_ACCOUNTS} accounts is reached", ExitCode.REFUSED, look
+            )
 
         def created(old: StoredAccount | None) -> StoredAccount | Put:
             if old is not None:
@@ -370,7 +373,7 @@ async def _hashed(account: Account, password: str) -> str:
         text = f"{account.name} logs in by {account.login}, so the cluster keeps no password"
         raise Failure(text, ExitCode.USAGE)
     if len(password) < MIN_PASSWORD_LENGTH:
-        raise Failure(f"a password has at least {MIN_PASSWORD_LENGTH} characters", ExitCode.USAGE)
+        raise Failure(f"a password needs at least {MIN_PASSWORD_LENGTH} characters", ExitCode.USAGE)
     return await asyncio.get_running_loop().run_in_executor(_HASHING, HASHER.hash, password)
 
 

@@ -20,7 +20,7 @@ MAX_TEXT_LENGTH = 500
 
 
 class AuditEntry(Model, extra="ignore"):
-    """One thing that somebody did, or was refused."""
+    """One entry of the audit log: an action that a user performed, or that was refused."""
 
     at: str
     kind: Kind

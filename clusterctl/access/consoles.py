@@ -1,4 +1,4 @@
-"""Determines the servers to which a browser may be sent with a link or a ticket. Pure."""
+"""Determines the console URLs to which a browser may safely be sent with login credentials."""
 
 from clusterctl.views.cluster_state import ClusterState
 from specs.listener import ListenerSpec

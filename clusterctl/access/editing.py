@@ -47,12 +47,12 @@ def check_changes(caller: Caller, proposal: Proposal) -> None:
                 caller.require(Role.EDITOR, group)
                 if caller.groups and group in _with_server_actions(specs):
                     text = f"a finalAction of group/{group} acts on the whole server"
-                    raise Forbidden(f"{text}, so this needs an editor of the whole cluster")
+                    raise Forbidden(f"{text}, so only an editor of the whole cluster may do this")
         if (new := proposal.new.objects.get(ref)) is not None:
             _check_fields(caller, ref, proposal.old.objects.get(ref), new)
         if caller.groups and _may_break_a_stop(ref, proposal.old, proposal.new):
             text = f"this change of {short(ref)} can make a stop fail, which resets the server"
-            raise Forbidden(f"{text}, so this needs an editor of the whole cluster")
+            raise Forbidden(f"{text}, so only an editor of the whole cluster may do this")
     for change in proposal.changes:
         # Even its default value has an effect, which `_written` does not see.
         if any(field.path == "spec.proofs" for field in change.fields):

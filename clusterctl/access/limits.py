@@ -24,7 +24,7 @@ class RateLimit:
         self._free_at: dict[str, float] = {}
 
     def take(self, name: str) -> None:
-        """Count one use. Raises `TooOften`."""
+        """Count one request against the rate limit. Raises `TooOften` if it is exceeded."""
         now = self._clock.now()
         free_at = max(now, self._free_at.get(name, now))
         if (wait_s := free_at - now - (self._burst - 1) * self._every_s) > 1e-6:

@@ -46,7 +46,7 @@ class Passwords:
     async def check(
         self, name: str, password: str, client: str, login: LoginSpec, browser: str = ""
     ) -> Session:
-        """Return the session that the user would get. Raises `NotLoggedIn` or `TooOften`."""
+        """Check the password, and return a new session. Raises `NotLoggedIn` or `TooOften`."""
         name = name if NAME.fullmatch(name) else ""
         limits = await self._count(name, client, browser)  # first, or guesses could come at once
         async with self._queues.setdefault(client, asyncio.Lock()), self._turns:

@@ -59,7 +59,7 @@ class Flow:
     back: str
 
     async def begin(self, *, afresh: bool) -> str:
-        """Return the provider's URL for the browser."""
+        """Return the identity provider's login URL, to which the browser is redirected."""
         challenge = hashlib.sha256(digest("verifier", self.secret).encode()).digest()
         query = {
             "response_type": "code",
@@ -79,9 +79,9 @@ class Flow:
     async def finish(self, state: str, code: str, wall: float) -> Identity:
         expected = digest("state", self.secret).encode()
         if not self.secret or not hmac.compare_digest(state.encode(), expected):
-            raise NotLoggedIn("this login was not begun in this browser; try again")
+            raise NotLoggedIn("this login was not started in this browser; try again")
         if not code:
-            raise NotLoggedIn("the provider has refused the login")
+            raise NotLoggedIn("the identity provider has refused the login")
         form = {
             "grant_type": "authorization_code",
             "code": code,
@@ -94,7 +94,7 @@ class Flow:
             tokens = await _fetch(client, "POST", found["token_endpoint"], data=form, auth=auth)
             if "id_token" not in tokens:
                 reason = str(tokens.get("error"))[:100]
-                raise NotLoggedIn(f"the provider has refused the login: {reason}")
+                raise NotLoggedIn(f"the identity provider has refused the login: {reason}")
             keys = KeySet.import_key_set(await _fetch(client, "GET", found["jwks_uri"]))
             return self.identity(tokens["id_token"], keys, wall)
 
@@ -119,22 +119,23 @@ class Flow:
             claims = jwt.decode(id_token, keys, _ALGORITHMS).claims
             rules.validate(claims)
         except JoseError as error:
-            raise NotLoggedIn(f"the provider's token is not valid: {error}") from None
+            raise NotLoggedIn(f"the provider's ID token is not valid: {error}") from None
         name, groups = claims.get(spec.name_claim), claims.get(spec.groups_claim)
         if not isinstance(name, str) or not NAME.fullmatch(name):
-            raise NotLoggedIn(f"the provider's token has no name in the claim {spec.name_claim}")
+            raise NotLoggedIn(f"the provider's ID token has no name in the claim {spec.name_claim}")
         if spec.name_claim == "email" and "email_verified" not in claims:
             raise NotLoggedIn(
-                "the provider's token lacks the claim email_verified; set nameClaim to a claim "
+                "the provider's ID token lacks the claim email_verified; set nameClaim to a claim "
                 "that users cannot choose"
             )
         if spec.name_claim == "email" and claims.get("email_verified") is not True:
-            raise NotLoggedIn(f"the provider has not verified the address {name}")
+            raise NotLoggedIn(f"the identity provider has not verified the address {name}")
         listed = groups if isinstance(groups, list) else [groups]
         is_fresh = claims["iat"] - claims.get("auth_time", 0) < CONFIRMED_S
         subject = digest(spec.issuer, claims["sub"])
         problem = (
-            f"the provider's token lacks the claim {spec.groups_claim}, so no role can be assigned"
+            f"the provider's ID token lacks the claim {spec.groups_claim}, so no role can be "
+            "assigned"
         )
         names = tuple(one for one in listed if isinstance(one, str))
         return Identity(name, subject, names, is_fresh, problem if groups is None else "")
@@ -152,7 +153,7 @@ class Flow:
                 place = f"{issuer.rstrip('/')}/.well-known/openid-configuration"
                 found = await _fetch(client, "GET", place)
                 if found["issuer"] != issuer:
-                    raise ValueError(f"it reports its issuer as {found['issuer']}")
+                    raise ValueError(f"the provider reports its issuer as {found['issuer']}")
                 yield client, found
         except _BROKEN as error:
             text = f"the provider {issuer} cannot be used: {type(error).__name__} {error}"
@@ -171,5 +172,5 @@ async def _fetch(client: httpx2.AsyncClient, method: str, url: str, **more: Any)
         async for part in answer.aiter_bytes():
             body += part
             if len(body) > ANSWER_BYTES:
-                raise ValueError("its answer is too long")
+                raise ValueError("the provider's response is too long")
     return json.loads(body)

@@ -26,7 +26,7 @@ class Method(StrEnum):
 
 
 class Forbidden(Failure):
-    """The caller may not do this."""
+    """The caller's role does not permit the request."""
 
     def __init__(self, message: str, next_command: str = "") -> None:
         super().__init__(message, ExitCode.NOT_PERMITTED, next_command)
@@ -37,7 +37,7 @@ class NotLoggedIn(Forbidden):
 
 
 class PasswordNeeded(Forbidden):
-    """The caller must authenticate again before doing this."""
+    """The request is sensitive, so the caller must authenticate again first."""
 
 
 class NotFound(Failure):
@@ -49,7 +49,7 @@ class NotFound(Failure):
 
 @dataclass(frozen=True, slots=True)
 class Caller:
-    """A user or a program. With `groups`, the role applies only to those groups."""
+    """An authenticated user or API client. With `groups`, the role applies only to those groups."""
 
     name: str
     role: Role
@@ -62,15 +62,19 @@ class Caller:
         return self.method is not Method.NONE and in_scope and _RANKS[self.role] >= _RANKS[role]
 
     def covers(self, role: Role, groups: tuple[str, ...]) -> bool:
-        """Return whether the caller may do all that this role may do for these groups."""
+        """Return whether the caller has every permission that this role grants on these groups."""
         return all(self.may(role, group) for group in groups or (None,))
 
     def require(self, role: Role, group: str | None = None) -> None:
         if not self.may(role, ANY_GROUP):
-            raise Forbidden(f"this needs the role {role}, and {self.name} is {self.role}")
+            raise Forbidden(
+                f"this request needs the role {role}, but {self.name} has the role {self.role}"
+            )
         if not self.may(role, group):
             groups = ", ".join(self.groups)
-            raise Forbidden(f"this affects objects outside the groups of {self.name}: {groups}")
+            raise Forbidden(
+                f"this request affects objects outside the groups of {self.name}: {groups}"
+            )
 
 
 NOBODY = Caller("", Role.VIEWER, (), Method.NONE)

@@ -52,7 +52,7 @@ class Session(Kept):
 
     def require_address(self, client: str) -> None:
         if self.address not in ("", client):
-            raise NotLoggedIn("the session began at another address; log in again")
+            raise NotLoggedIn("the session was started from another IP address; log in again")
 
     def with_cookie(self, cookie: str) -> "Session":
         pairs = [*self.cookies.items(), (digest(cookie), digest(ticket_of(cookie)))]
@@ -81,7 +81,7 @@ def csrf_of(cookie: str) -> str:
 
 
 class Sessions:
-    """The sessions of one cluster."""
+    """Manages the browser sessions of one cluster."""
 
     def __init__(self, vault: Vault) -> None:
         self._vault, self._clock = vault, vault.connection.clock
@@ -151,7 +151,7 @@ class Sessions:
         raise NotLoggedIn(f"{session.name} has no role in this cluster", "clusterctl user list")
 
     async def hand_over(self, ticket: str, client: str) -> str:
-        """Return another cookie for the ticket's session, with the same expiry."""
+        """Exchange a ticket for a cookie of the same session, for use on another server."""
         key, cookie = self._key(ticket), f"{ticket.partition('.')[0]}.{secrets.token_hex(32)}"
 
         def extended(old: Session | None) -> Session:
@@ -209,7 +209,7 @@ class Sessions:
         if session is None and await self._vault.get(key, Session):
             session = await self._vault.change(key, Session, lambda _: None)
         if session is None:
-            raise NotLoggedIn("this link was used already, or is too old", "clusterctl console")
+            raise NotLoggedIn("this login link is already used or expired", "clusterctl console")
         return session
 
     def _key(self, cookie: str) -> str:

@@ -38,7 +38,7 @@ TRIES = 20
 
 
 class Kept(Record):
-    """A record under access/."""
+    """The base class of the records that are stored under access/, such as accounts."""
 
     created_wall: float = 0.0
     ends_wall: float | None = None
@@ -165,7 +165,7 @@ class Vault:
             if (await self._store.commit(transaction, timeout_s=self._timeout_s)).succeeded:
                 self._last_known.pop(key, None)
                 return old
-        raise Failure(f"conflict: others keep changing {key}", ExitCode.CONFLICT, "try again")
+        raise Failure(f"conflict: {key} keeps changing", ExitCode.CONFLICT, "try again")
 
     async def sweep(self, prefix: str) -> None:
         """Delete the records without a lease that have expired, allowing for clock skew."""

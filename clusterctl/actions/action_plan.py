@@ -1,4 +1,4 @@
-"""Describes what an action would do."""
+"""Defines the models that describe the expected effects of an action, such as a move."""
 
 from specs.document import Model
 
@@ -20,7 +20,8 @@ class ActionPlan(Model):
 
     `refusal` is a prediction: the coordinator makes the final decision.
 
-    Send `digest` as `agreed` to have the action refused if its plan has changed.
+    An API client can return `digest` in the request field `agreed`; the action is then refused if
+    its plan has changed.
     """
 
     effects: tuple[Effect, ...] = ()

@@ -1,4 +1,4 @@
-"""Simulates an operation with the agents' own rules, to show its effects beforehand. Pure."""
+"""Predicts an operation's effects by simulating it with the agents' own rules. No I/O."""
 
 from clusterctl.actions.action_plan import ActionPlan, Effect
 from clusterctl.actions.operations import reason_of
@@ -41,7 +41,7 @@ def forecast(subject: Subject, operation: Operation) -> ActionPlan:
     is_plain = ended.phase is OperationPhase.DONE and (effects or is_fence)
     notes = [ended.result] if ended.result and not is_plain else []
     if is_fence:
-        notes.append(f"{operation.target} loses its power at once, and stays off")
+        notes.append(f"{operation.target} is powered off immediately, and stays off")
     elif operation.target.startswith("resource/"):
         notes += _of_resource(subject, operation)
     elif ended.is_open and not notes:

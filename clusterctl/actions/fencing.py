@@ -1,4 +1,4 @@
-"""Tests and switches fence devices from this machine, and checks a manual confirmation."""
+"""Operates fence devices from this machine, and checks whether `fence confirm` is allowed."""
 
 from typing import TYPE_CHECKING, Any
 
@@ -37,7 +37,8 @@ async def check_level(
 
 
 def device_of(types: "TypeCatalogue", clock: Clock, level: dict[str, Any]) -> "FenceDevice":
-    """Return the device of a fence level. Raises `FenceError` if its type is not installed here."""
+    """Return the device of one fencing level. Raises `FenceError` if its type is not installed
+    here."""
     from pydantic import ValidationError
 
     from reconciler.plugin import FenceType
@@ -49,7 +50,7 @@ def device_of(types: "TypeCatalogue", clock: Clock, level: dict[str, Any]) -> "F
     except ValidationError as error:
         raise FenceError(str(error)) from None
     if not isinstance(made, FenceType):
-        raise FenceError("this type is not installed here")
+        raise FenceError("this type of fence device is not installed on this machine")
     return made.device(clock)
 
 
@@ -77,9 +78,9 @@ async def switch_on(
         except (FenceError, OSError) as error:
             said.append(f"{level.get('type')}: {clean(' '.join(str(error).split()))}")
             continue
-        return f"{server} is switched on ({level.get('type')})"
-    why = "; ".join(said) or "no fence device in its spec"
-    raise Failure(f"{server} could not be switched on: {why}", ExitCode.DIFFERENT)
+        return f"{server} is powered on ({level.get('type')})"
+    why = "; ".join(said) or "the server has no fence device in its spec"
+    raise Failure(f"{server} could not be powered on: {why}", ExitCode.DIFFERENT)
 
 
 def boot_to_confirm(server: str, records: StoredRecords) -> str:
@@ -91,12 +92,12 @@ def boot_to_confirm(server: str, records: StoredRecords) -> str:
     look = f"clusterctl describe server/{server}"
     if server in records.sessions:
         text = (
-            f"refused: {server} has a session in the store. If its power is gone, the session ends"
+            f"refused: {server} still has a store session. If its power is gone, the session ends"
             " by itself after timing.sessionTTL: try again then"
         )
         raise Failure(text, ExitCode.REFUSED, look)
     if view.heard_by:
-        text = f"refused: {', '.join(view.heard_by)} still hears {server}; it is not off"
+        text = f"refused: {', '.join(view.heard_by)} still receives heartbeats from {server}"
         raise Failure(text, ExitCode.REFUSED, look)
     owned = [own for own in records.groups.values() if own.owner == server and own.boot_id]
     newest = max(owned, key=lambda own: own.since_wall, default=None)
@@ -105,6 +106,6 @@ def boot_to_confirm(server: str, records: StoredRecords) -> str:
     if life is not None and server in life.doubted:
         boot_id = any_boot(life.generation)
     if not boot_id:
-        text = f"refused: no boot of {server} is known, so no confirmation is needed"
+        text = f"refused: {server} has no recorded boot, so no confirmation is needed"
         raise Failure(text, ExitCode.REFUSED, look)
     return boot_id

@@ -21,7 +21,7 @@ from specs.resource import Resource
 async def plan_mirror_operation(
     connection: Connection, types: TypeCatalogue, cluster: ClusterState, operation: Operation
 ) -> ActionPlan:
-    """Return what the operation does, or why the coordinator would refuse it."""
+    """Return the effects of a mirror operation, or the reason why it would be refused."""
     snapshot = await snapshot_of(connection, effective(types, cluster.stored), cluster.records)
     # A forecast leaves both out, but they decide whether the mirror's record can be trusted.
     life = cluster.records.store_life
@@ -41,11 +41,11 @@ async def plan_mirror_operation(
 
 
 def _data_at_stake(snapshot: Snapshot, resource: Resource) -> Iterator[str]:
-    """Yield a description of each side's data, so that a change makes the plan stale."""
+    """Describe the data of each copy, so that a confirmed plan expires if that data changes."""
     name = resource.metadata.name
     stored = snapshot.mirrors.get(name)
     if stored is None or is_unsettled(snapshot, name) or is_undecided(snapshot, resource):
-        yield "it is not known which side has the current data"
+        yield "it is not known which copy of the mirror has the current data"
     else:
         holders = " and ".join(stored.record.servers)
         yield f"the current data (generation {stored.record.generation}) is on {holders}"
@@ -60,13 +60,13 @@ def _effect(operation: Operation, server: str) -> str:
             blocks = "all blocks" if operation.how == "full" else "the blocks that differ"
             return f"{server} copies {blocks} to the secondary"
         case OperationKind.MIRROR_VERIFY:
-            return "both sides are compared while the disk stays in use"
+            return "both copies are compared while the disk stays in use"
         case OperationKind.MIRROR_LIMIT:
             return "the rate limit applies until the disk is started again"
         case OperationKind.MIRROR_ISOLATE:
-            return f"{server} is frozen as a snapshot; no failover to it is possible meanwhile"
+            return f"the copy on {server} becomes a snapshot; no failover to it is possible"
         case OperationKind.MIRROR_REJOIN:
             return f"the snapshot on {server} is overwritten, and it becomes the secondary again"
         case OperationKind.MIRROR_DISCARD:
-            return f"{server} is overwritten with the other side; data that only it has is lost"
-    return f"the data on {server} becomes current; acknowledged data that it lacks is lost"
+            return f"the copy on {server} is overwritten; data that only it has is lost"
+    return f"the copy on {server} becomes the valid one; acknowledged data that it lacks is lost"

@@ -65,7 +65,7 @@ async def request(connection: Connection, kind: OperationKind, target: str, **mo
     put = Transaction((Unchanged(key, 0),), (Put(key, operation.to_bytes()),), guard=key)
     result = await connection.store.commit(put, timeout_s=connection.settings.timeout_s)
     if not result.succeeded:
-        raise Failure(f"operation {operation.id} exists already", ExitCode.CONFLICT)
+        raise Failure(f"operation {operation.id} already exists", ExitCode.CONFLICT)
     return operation.id
 
 
@@ -77,7 +77,7 @@ async def finished(connection: Connection, operation_id: str, timeout_s: float) 
     """
     look = f"clusterctl get operation/{operation_id}"
     loop = asyncio.get_running_loop()
-    text = f"operation {operation_id} is still running; waiting for it, {timeout_s:g} s at most"
+    text = f"operation {operation_id} is still running; waiting up to {timeout_s:g} s"
     notice = loop.call_later(TELL_AFTER_S, note, text)
     batches = connection.store.watch(connection.keys.operation(operation_id))
     try:
@@ -117,11 +117,11 @@ async def _ended(
                 return operation
             if operation.phase is OperationPhase.PENDING and operation.result:
                 note(f"{operation.result}; use --preempt to skip waiting")
-    raise Unavailable("the watch of the operation ended")
+    raise Unavailable("the store watch on the operation ended unexpectedly")
 
 
 def reason_of(operation: Operation) -> tuple[str, str]:
-    """Return why an operation failed, and the next command."""
+    """Return why an operation failed, and the command to suggest to the user."""
     text, command = operation.result or "no reason given", operation.next_command
     if command is None:  # agents of the first release only wrote the command into the sentence
         before, found, rest = text.rpartition(": clusterctl ")

@@ -44,13 +44,13 @@ class Post(Model):
             raise ValueError("give a message that says what happened")
         if self.monitor is not None and (self.group or self.severity not in (None, "error")):
             raise ValueError(
-                "a post to a monitor reports a failure of its target: omit severity and group"
+                "a monitor event reports a failure of the monitor's target: omit severity and group"
             )
         return self
 
 
 def parse_post(data: str | bytes) -> Post:
-    """Read a post from JSON. Raises `Failure` (2)."""
+    """Parse an external monitor's report from JSON. Raises `Failure` (exit 2)."""
     try:
         return Post.model_validate_json(data, strict=True)
     except ValidationError as error:
@@ -61,7 +61,7 @@ def parse_post(data: str | bytes) -> Post:
 
 @dataclass(frozen=True, slots=True)
 class _Effect:
-    """The subject of a posted report, and the records that are written with its event."""
+    """The object that an external report is about, and the records stored with its event."""
 
     target: str
     server: str | None
@@ -107,7 +107,7 @@ async def _for_monitor(
     name, keys = given.monitor or "", connection.keys
     spec = _parse(cluster, types, "Monitor", name).monitors[name].spec
     if not isinstance(spec, External):
-        text = f"monitor/{name} is of type {spec.type}; only type external takes posts"
+        text = f"monitor/{name} is of type {spec.type}; only type external accepts reports"
         raise Failure(text, ExitCode.USAGE, "clusterctl explain monitor/external")
     if given.clear:
         ended = Delete(keys.post(name, given.server or ""), prefix=given.server is None)
@@ -131,18 +131,18 @@ def _place(
         return server, {}
     kind, _, group = (spec.companion or spec.target).partition("/")
     if not group:
-        raise Failure(f"the target is {spec.target}: name the server", ExitCode.USAGE)
+        raise Failure(f"the monitor targets {spec.target}: specify a server", ExitCode.USAGE)
     if kind == "resource":
         group = _parse(cluster, types, "Resource", group).resources[group].spec.group
     view = cluster.group(group)
     if view.owner is None or server not in (None, view.owner):
-        text = f"group/{group} does not run on {server or 'any server'}, so nothing was posted"
+        text = f"group/{group} does not run on {server or 'any server'}, so nothing was recorded"
         raise Failure(text, ExitCode.REFUSED, f"clusterctl describe group/{group}")
     return view.owner, {group: view.epoch} if spec.companion else {}
 
 
 def _parse(cluster: ClusterState, types: TypeCatalogue, kind: str, name: str) -> SpecSet:
-    """Parse only one object, because parsing thousands would take seconds."""
+    """Parse the spec of only one object, because parsing thousands would take seconds."""
     ref = f"{kind}/{name}"
     only = replace(cluster.stored, objects={ref: cluster.stored.objects[ref]})
     return parse_kinds(only, (kind,), types)

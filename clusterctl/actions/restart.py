@@ -96,7 +96,7 @@ def _restartable_on(cluster: ClusterState, ref: Ref, preempt: bool) -> str:
     if snapshot is None:
         obstacles.append("no agent is connected")
     elif owned.releasing:
-        obstacles.append("the group is leaving that server")
+        obstacles.append("the group is being stopped on that server")
     elif ref.kind == "Group" and group in snapshot.specs.groups:
         found = candidates(snapshot, group, Placing(previous=owned.owner, by_operator=True))
         obstacles += [one.reason for one in found if one.server == owned.owner and not one.eligible]

@@ -40,7 +40,7 @@ PAUSE_TIMEOUT_S = 10.0
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """An action, and the cluster to which it applies."""
+    """A requested action, with the store connection and cluster state needed to perform it."""
 
     action: "Action"
     connection: Connection
@@ -131,7 +131,7 @@ async def _resume(call: Call) -> None:
 
 
 async def _plan_fence_on(call: Call) -> ActionPlan:
-    return ActionPlan(notes=(f"{call.action.name} is switched on through its fence device",))
+    return ActionPlan(notes=(f"{call.action.name} is powered on through its fence device",))
 
 
 async def _fence_on(call: Call) -> None:
@@ -146,7 +146,7 @@ async def _plan_fence_confirm(call: Call) -> ActionPlan:
     name, records = call.action.name, call.cluster.records
     fencing.boot_to_confirm(name, records)
     held = sorted(group for group, one in records.groups.items() if one.owner == name)
-    risk = f"its groups start elsewhere; if {name} still runs, data may be lost"
+    risk = f"the groups of {name} start on other servers; if {name} still runs, data may be lost"
     effects = tuple(Effect(group=group, stops_on=name) for group in held)
     return ActionPlan(effects=effects, notes=(risk,))
 
@@ -217,7 +217,7 @@ def _mirror_verb(kind: OperationKind, *options: str, **more: Any) -> Verb:
 
 def _require_accepted_loss(call: Call) -> None:
     if not call.action.accept_data_loss:
-        text = "refused: this side may lack acknowledged data; accept the data loss to continue"
+        text = "refused: this copy may lack acknowledged data; accept the data loss to continue"
         raise Failure(text, ExitCode.REFUSED)
 
 
@@ -312,7 +312,7 @@ else:
 
 
 class Action(Model):
-    """An action, which does the same as the command named by `verb`.
+    """A request to perform the `clusterctl` command named by `verb` on `target`.
 
     For a pause, `force` corresponds to the option `--now`.
     """
@@ -328,7 +328,9 @@ class Action(Model):
     stop_groups: bool = False
     accept_data_loss: bool = False
     how: Literal["difference", "checksum", "full"] = "difference"
-    limit: int = Field(default=0, ge=0, le=2**40, description="Bytes per second; 0 for no limit.")
+    limit: int = Field(
+        default=0, ge=0, le=2**40, description="Resync bytes per second; 0: no limit."
+    )
 
     @property
     def name(self) -> str:
@@ -350,7 +352,7 @@ class Action(Model):
         forms = [kind if kind == CLUSTER else f"{kind}/NAME" for kind in verb.targets]
         form = f"{self.target.partition('/')[0]}/NAME" if self.name else self.target
         if form not in forms:
-            raise ValueError(f"the target of {self.verb} is one of: {', '.join(forms)}")
+            raise ValueError(f"the target of {self.verb} must be one of: {', '.join(forms)}")
         for option in self.options:
             if option not in verb.options or (self.verb, form, option) in _NOT_FOR_TARGET:
                 raise ValueError(f"{self.verb} {form} has no option {option}")
@@ -358,7 +360,7 @@ class Action(Model):
 
 
 def action_of(verb: str, ref: Ref | None, **options: Any) -> Action:
-    """Return the action on an object (None: the cluster). Raises `UsageError`."""
+    """Build the `Action` for an object, or for the cluster if it is None. Raises `UsageError`."""
     try:
         return Action(verb=verb, target=ref.short if ref else CLUSTER, **options)
     except ValidationError as error:

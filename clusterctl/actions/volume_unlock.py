@@ -91,7 +91,7 @@ async def hold_open(
 
 @dataclass(frozen=True, slots=True)
 class _Right:
-    """The exclusive right to use one disk, at a newly allocated epoch.
+    """Exclusive access to one disk, at a newly allocated epoch (fencing token).
 
     `guard` is a store comparison that succeeds until the disk's group is started.
     """
@@ -104,7 +104,7 @@ class _Right:
     async def get(
         cls, connection: Connection, name: str, group: str, ttl_s: float, *, reserves: bool
     ) -> "_Right":
-        """Acquire the right to use a disk.
+        """Acquire exclusive access to a disk.
 
         Raises `Failure` if another user has the disk, or may get it at any moment.
         """
@@ -122,7 +122,7 @@ class _Right:
             record = Ownership.from_bytes(stored.value)
         if not reserves and record.wanted is not Wanted.OFFLINE:
             raise Failure(
-                f"refused: group {group} may start at any time, and {name} has no reservation",
+                f"refused: group {group} may start at any time, and {name} has no disk reservation",
                 ExitCode.REFUSED,
                 f"clusterctl stop group/{group}",
             )
@@ -175,7 +175,7 @@ class _Opened:
         try:
             view = await self._disks.look(self._device)
             if view.taken or view.uses:
-                reasons = "; ".join(view.uses) or "in use on this server"
+                reasons = "; ".join(view.uses) or "the device is in use on this server"
                 raise Failure(f"refused: {self._device}: {reasons}", ExitCode.REFUSED)
             if self._reserves:
                 permit = Permit(self._epoch, lambda: True)
@@ -202,14 +202,14 @@ class _Opened:
                         return "interrupted"
                 changed = await self._has_changed(guard)
                 if changed:
-                    return "its group is being started"
+                    return "the disk's group is being started"
                 heard = loop.time() if changed is not None else heard
                 if not self._reserves and loop.time() - heard > SILENCE_S:
                     return "the store does not answer, so the group may start elsewhere"
         finally:
             for number in signals:
                 loop.remove_signal_handler(number)
-        return "the time is up"
+        return "the time limit has expired"
 
     async def _has_changed(self, guard: Unchanged) -> bool | None:
         """Return whether the group's record has changed; None while the store does not answer."""
@@ -246,7 +246,7 @@ class _Opened:
         return EventWriter(
             self._connection,
             guards=guards,
-            refusal="refused: its group is being started",
+            refusal="refused: the disk's group is being started",
             keep_s=KEEP_EVENT_S,
             keep_empty_fields=True,
         )

@@ -36,7 +36,7 @@ def role_option(default: Role | None) -> Callable[[Any], Any]:
         type=click.Choice([role.value for role in Role]),
         default=default and default.value,
         show_default=True,
-        help="Role; each role includes the permissions of those listed before it.",
+        help="Role to grant; each role includes the permissions of those listed before it.",
     )
 
 

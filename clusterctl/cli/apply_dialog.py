@@ -56,8 +56,8 @@ class ApplyOptions:
 
 _OPTIONS = (
     click.option("--dry-run", is_flag=True, help="Run all checks, but change nothing."),
-    click.option("-y", "--yes", is_flag=True, help="Confirm that a service stops or stays down."),
-    reason_option("message", "Reason, recorded with the revision."),
+    click.option("-y", "--yes", is_flag=True, help="Apply the change even if it stops a service."),
+    reason_option("message", "Reason for the change; it is recorded with the revision."),
     click.option(
         "--if-revision",
         type=RevisionNumber(0),
@@ -69,7 +69,7 @@ _OPTIONS = (
         help="Wait for the resulting stops and starts (default: on a terminal). With --wait, exit "
         "6 if one fails.",
     ),
-    timeout_option("wait_timeout", DEFAULT_WAIT_S, "Timeout for the stops and starts"),
+    timeout_option("wait_timeout", DEFAULT_WAIT_S, "Time to wait for resources to stop and start"),
     output_option("text", "json"),
 )
 
@@ -141,7 +141,7 @@ class ApplyDialog:
     def _ask(self, plan: Plan) -> None:
         self._say(map(str, plan.warnings))
         self._say(render.plan_lines(plan, self._estimates, self._cli.style))
-        question = "This stops something that runs. Apply it?"
+        question = "This change stops running resources. Apply it?"
         if plan.holds:
             question = "Apply the change despite these consequences?"
         if not click.confirm(question, err=True):
@@ -149,7 +149,7 @@ class ApplyDialog:
         self._asks, self._agreed = False, plan
 
     async def _attempt(self) -> Plan:
-        """Make the plan, and apply it unless it needs confirmation first."""
+        """Plan the change, and apply it unless the user must confirm it first."""
         async with connected(self._cli) as connection:
             plan = await on_newest(lambda: self._plan_and_apply(connection))
             if self.revision is not None:
@@ -196,11 +196,12 @@ class ApplyDialog:
         if self._agreed is not None:
             if plan.proposal.changes != self._agreed.proposal.changes:
                 raise stale(
-                    f"somebody applied r{plan.revision} while this command waited for confirmation"
+                    f"another user applied r{plan.revision} while this command waited for "
+                    "confirmation"
                 )
             require_agreed(plan, interruptions(self._agreed.effects))
             if new := [hold for hold in plan.holds if hold not in self._agreed.holds]:
-                raise stale(f"the cluster has changed, and now {new[0].text}")
+                raise stale(f"the cluster has changed since the plan was shown: {new[0].text}")
         elif not (self._asks or self._options.yes):
             refuse_unconfirmed(plan)
 
@@ -213,8 +214,8 @@ class ApplyDialog:
             self._say(
                 [
                     clean(
-                        f"the cluster follows {followed.origin}: revert the change in that "
-                        "source, too"
+                        f"the specs are synchronised from {followed.origin}: revert the "
+                        "change in that source, too"
                     )
                 ]
             )
@@ -268,7 +269,7 @@ class ApplyDialog:
         unseen = plan.proposal.changes if self._agreed is None else ()
         if (back := plan.rollback_to) is not None:
             yield from render.painted_changes(unseen, style)
-            yield f"would go back to r{back}" if dry_run else f"r{revision} (as r{back})"
+            yield f"the specs would go back to r{back}" if dry_run else f"r{revision} (as r{back})"
             return
         suffix = " (dry run)" if dry_run else ""
         changes = {short(change.ref): [change] for change in unseen}

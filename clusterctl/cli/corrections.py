@@ -1,4 +1,4 @@
-"""Suggests a corrected command line when the name of an option was left out.
+"""Suggests a corrected command line when the user gave a value without its option name.
 
 The suggestion is only shown and never run, because it is a guess. For example, `rollback 3` could
 mean revision 3, or three revisions back.

@@ -39,7 +39,7 @@ SECONDS = Seconds()
 
 
 def _choose(field: str) -> Callable[[click.Context, click.Parameter, Any], None]:
-    """Return a callback that puts a given value into `CliContext.choice`."""
+    """Return a click callback that stores an option's value in `CliContext.choice`."""
 
     def callback(ctx: click.Context, param: click.Parameter, value: Any) -> None:  # noqa: ARG001
         context = ctx.find_object(CliContext)
@@ -108,7 +108,7 @@ def global_options(*, top: bool) -> list[click.Parameter]:
             ["--context"],
             "CLUSTERCTL_CONTEXT",
             "context",
-            "File with cluster, endpoints and certificates (CLUSTERCTL_CONTEXT;"
+            "File that names the cluster, its endpoints and the certificates (CLUSTERCTL_CONTEXT;"
             " default /etc/clusterctl/context.yaml).",
             metavar="FILE",
         ),
@@ -132,7 +132,7 @@ def global_options(*, top: bool) -> list[click.Parameter]:
 
 @contextmanager
 def _usage_of(ctx: click.Context) -> Iterator[None]:
-    """Attach the command to a `UsageError` of the lower layers, so that its help is suggested."""
+    """Catch a `UsageError` and attach the current command, so that its --help is suggested."""
     try:
         yield
     except UsageError as error:
@@ -154,7 +154,7 @@ class ClusterCommand(click.Command):
             return super().parse_args(ctx, with_joined_kind(args, self.params))
 
     def get_short_help_str(self, limit: int = 45) -> str:  # noqa: ARG002
-        """Return the whole first sentence of the help, which command lists wrap and do not cut."""
+        """Return the first sentence of the help in full, without click's truncation."""
         return super().get_short_help_str(sys.maxsize)
 
     def invoke(self, ctx: click.Context) -> Any:

@@ -1,4 +1,4 @@
-"""Selects objects by their labels, in the syntax that kubectl has."""
+"""Selects objects by their labels, using kubectl's selector syntax."""
 
 import re
 from collections.abc import Mapping

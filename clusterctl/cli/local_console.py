@@ -45,13 +45,13 @@ def ask(settings: Settings, question: dict[str, Any], *, start: bool) -> dict[st
         if link.connect_ex(address_of(settings)):
             return None
         if not is_own_user(link):
-            raise Failure("another user has taken the socket of the console", ExitCode.REFUSED)
+            raise Failure("the console's Unix socket belongs to another user", ExitCode.REFUSED)
         try:
             link.sendall(json_lines.encode(question))
             with link.makefile("rb") as lines:
                 answer: dict[str, Any] = json.loads(lines.readline())
         except (OSError, ValueError):
-            text = "the process of the console does not answer"
+            text = "the console process does not respond"
             raise Failure(text, ExitCode.FAILED, f"tail {log_file()}") from None
     if "error" in answer:
         raise Failure(answer["error"], ExitCode.FAILED, "clusterctl console --stop, or --port PORT")

@@ -18,11 +18,11 @@ from specs.scalars import format_duration
 
 def _short(_ctx: click.Context, _param: click.Parameter, text: str) -> str:
     if len(text) > MAX_REASON_LENGTH:
-        raise click.BadParameter(f"a reason has at most {MAX_REASON_LENGTH} characters")
+        raise click.BadParameter(f"the reason must have at most {MAX_REASON_LENGTH} characters")
     return text
 
 
-comment_option = reason_option("why", "Reason, shown in the status.", callback=_short)
+comment_option = reason_option("why", "Reason; `clusterctl status` shows it.", callback=_short)
 move_back_option = click.option(
     "--move-back", is_flag=True, help="Afterwards, move the groups back to their original servers."
 )
@@ -68,7 +68,7 @@ def within_limits(seconds: float) -> float:
 
 
 def seconds_until(text: str, wall: float) -> float:
-    """Return the number of seconds until the time that the text describes.
+    """Parse a duration or a point in time, and return the number of seconds from now.
 
     The text is a duration (`2h`), a time of day (`18:00`, its next occurrence), or a timestamp
     (`2026-03-01 06:00`). Times are in the local time zone unless they include an offset.

@@ -34,7 +34,7 @@ async def follow_mirror(
     finally:
         line.end()
         await states.aclose()
-    raise AssertionError("the cluster is followed for ever")
+    raise AssertionError("the watch of the cluster state ended unexpectedly")
 
 
 def in_sync(view: MirrorView) -> bool:
@@ -45,5 +45,7 @@ def in_sync(view: MirrorView) -> bool:
     if view.state is MirrorState.SPLIT_BRAIN:
         raise Failure(f"failed: {'; '.join(view.reasons)}", ExitCode.FAILED, view.next_command)
     if view.state in (MirrorState.STOPPED, MirrorState.NEW):
-        raise Failure(f"no server serves {view.name} any more", ExitCode.FAILED, view.next_command)
+        raise Failure(
+            f"mirror {view.name} no longer has a primary", ExitCode.FAILED, view.next_command
+        )
     return view.state is MirrorState.IN_SYNC

@@ -106,7 +106,7 @@ def act(
 def operate(
     cli: CliContext, kind: OperationKind, ref: Ref | None, options: OperationOptions, **more: Any
 ) -> ExitCode:
-    """Request an operation that only the command line offers. `more` is passed to `Operation`."""
+    """Request an operation that the API does not offer. `more` are fields of `Operation`."""
 
     async def work() -> ExitCode:
         async with connected(cli) as connection:
@@ -128,7 +128,7 @@ def _say_if_blocked(view: GroupView) -> None:
 
 
 def preempt_option(command: Any) -> Any:
-    """Add --preempt to a command whose operation waits for other groups, or for a recovery."""
+    """Add the option --preempt, which skips waiting for other groups and aborts a recovery."""
     text = (
         "Do not wait for other groups (`after`, `stopAfter`), and abort a monitor's recovery of "
         "the group."
@@ -152,7 +152,7 @@ def operation_options(command: Any, wait_s: float = DEFAULT_WAIT_S) -> Any:
     wrapped: Any = with_options
     for option in (
         output_option("text", "json"),
-        reason_option("why", "Reason, recorded with the operation."),
+        reason_option("why", "Reason; it is recorded with the operation."),
         click.option(
             "--timeout",
             "timeout_s",
@@ -164,7 +164,7 @@ def operation_options(command: Any, wait_s: float = DEFAULT_WAIT_S) -> Any:
         click.option(
             "--wait/--no-wait",
             default=True,
-            help="Wait for the result, or print only the operation's ID.",
+            help="Wait for the result; with --no-wait, print only the operation's ID.",
         ),
     ):
         wrapped = option(wrapped)

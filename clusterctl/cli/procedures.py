@@ -50,7 +50,7 @@ def say(cli: CliContext, text: str, state: str = "") -> None:
 
 
 def begin(cli: CliContext, order: Order) -> ExitCode:
-    """Validate the request, print its plan, store the procedure, and watch it."""
+    """Start an update, reboot or shutdown: validate it, print its plan, and show its progress."""
 
     async def planned() -> tuple[Procedure, list[str]]:
         async with connected(cli) as connection:
@@ -74,7 +74,7 @@ def begin(cli: CliContext, order: Order) -> ExitCode:
 
 
 def resume(cli: CliContext, kind: ProcedureKind, *, wait: bool, skip: bool = False) -> ExitCode:
-    """Continue with a procedure that has halted, and watch it."""
+    """Resume a halted update or shutdown, and print its progress."""
     return _amend(cli, (kind,), lambda old, records: resumed(old, records, skip=skip), wait=wait)
 
 
@@ -103,7 +103,7 @@ async def _watch(cli: CliContext, connection: Connection, asked: Procedure, *, w
 
     Raises `Failure` if the procedure does not finish with the requested result.
     """
-    goes_on = f"the {asked.kind} continues without this command"
+    goes_on = f"the {asked.kind} continues in the background"
     if not wait:
         say(cli, goes_on, "running")
         return
@@ -136,7 +136,7 @@ async def _last_state(cli: CliContext, connection: Connection, asked: Procedure)
             now = cluster.records.procedures.get(CLUSTER)
             if now is None or now.id != asked.id:
                 raise Failure(
-                    f"the {asked.kind} was replaced", ExitCode.CONFLICT, "clusterctl status"
+                    f"the {asked.kind} was superseded", ExitCode.CONFLICT, "clusterctl status"
                 )
             if last is asked or now != last:  # who watches again finds it unchanged
                 is_command = now.step is ProcedureStep.COMMAND

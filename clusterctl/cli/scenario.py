@@ -33,14 +33,18 @@ def scenario_options(command: F) -> F:
         (
             ("--no-fence",),
             "SERVER",
-            "Fail this server's fence devices; with --kill, that is a total power loss.",
+            "Simulate a failure of this server's fence devices; with --kill, a total power loss.",
         ),
         (
             ("--cut",),
             "[SERVER/]NETWORK",
             "Cut a network, or one server's link to it; SERVER/all cuts all links of a server.",
         ),
-        (("--kill",), "SERVER", "Fail this server, or every server of this server group."),
+        (
+            ("--kill",),
+            "SERVER",
+            "Simulate the loss of this server, or of every server of this server group.",
+        ),
     ):
         kind = SERVER if metavar == "SERVER" else None
         option = click.option(*names, type=kind, multiple=True, metavar=metavar, help=text)

@@ -49,21 +49,21 @@ def path_options(command: Any) -> Any:
 
 
 source_option = click.option(
-    "--source", default="cli", show_default=True, help="Source name that owns the applied objects."
+    "--source", default="cli", show_default=True, help="Source to record as the objects' owner."
 )
 prune_option = click.option(
-    "--prune", is_flag=True, help="Remove objects of this source that the files do not contain."
+    "--prune", is_flag=True, help="Remove objects of this --source that are not in the files."
 )
 stop_option = click.option(
     "--stop",
     is_flag=True,
-    help="First stop running objects that are removed or moved to another group.",
+    help="Stop running objects if the change removes them or moves them to another group.",
 )
 force_option = click.option(
     "--force-conflicts",
     "force",
     is_flag=True,
-    help="Take over objects that belong to other sources.",
+    help="Take over objects that were applied with a different --source.",
 )
 
 

@@ -9,7 +9,7 @@ def _ports(_context: click.Context, _option: click.Parameter, text: str) -> tupl
     ports = [int(word) if word.isdecimal() and len(word) < 6 else 0 for word in text.split(",")]
     usable = {port for port in ports if 0 < port < 65536 and port != ENROLMENT_PORT}
     if len(ports) != 2 or len(usable) != 2:
-        raise click.BadParameter("expected two different ports except 7401, such as 12379,12380")
+        raise click.BadParameter("expected two different ports, not 7401, such as 12379,12380")
     return ports[0], ports[1]
 
 

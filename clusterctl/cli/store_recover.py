@@ -61,7 +61,7 @@ def recover(
         raise Failure("--lost: expected names such as n2,n3", ExitCode.USAGE)
     if not accept_data_loss:
         raise Failure(
-            "refused: this server may lack the last changes of the store",
+            "refused: this server's copy of the store may lack the most recent changes",
             ExitCode.REFUSED,
             f"clusterctl store recover --lost {','.join(names)} --accept-data-loss",
         )
@@ -84,13 +84,14 @@ def recover(
             json.dumps(data | revival_json(todo.revival) | {"next": confirm, "stillValid": valid})
         )
         return ExitCode.DONE
-    lines = [f"{count} keys are in a new store on {name}; no agent acts on it yet"]
+    lines = [f"{count} keys were restored into a new store on {name}; the agents do not use it yet"]
     lines += revival_lines(todo.revival)
     if uncompared := ", ".join(found.uncompared):
-        lines.append(f"warning: the store member of {uncompared} is silent; it may have newer data")
-    lines += [valid, f"when {gone} have left or are replaced: {rotate}"]
+        lines.append(f"warning: etcd on {uncompared} does not respond; it may have newer data")
+    lines += [valid, f"after removing or replacing {gone}, replace the keys: {rotate}"]
     lines.append(
-        f"keep {gone} off: using the old store, these servers could run groups and fence {name}"
+        f"keep {gone} powered off: with the old store, these servers could run groups and "
+        f"fence {name}"
     )
     if survivors := ", ".join(found.survivors):
         lines.append(f"next: on {survivors}: clusterctl cluster join - --discard-store …")

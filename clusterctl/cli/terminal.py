@@ -38,7 +38,7 @@ def chosen_language() -> str:
 
 @contextmanager
 def in_chosen_language() -> Iterator[None]:
-    """Translate help and standard error, for the run of one command line."""
+    """Translate help texts and standard error while one command runs."""
     if (tag := chosen_language()) == ENGLISH or sys.stderr is None:
         yield
         return

@@ -44,7 +44,7 @@ def open_etcd(settings: Settings, clock: Clock, patience_s: float = 0.0) -> Stor
 
 
 def discover_types() -> "TypeCatalogue":
-    """Return all installed types. Each is imported when it is first named."""
+    """Return the installed resource, monitor and fence types, each imported on first use."""
     from reconciler.plugin import Registry
 
     return Registry.discover()
@@ -76,7 +76,7 @@ class CliContext:
 
 @dataclass(frozen=True, slots=True)
 class Connection:
-    """One open store and the keys of the chosen cluster."""
+    """An open connection to the store, with the key layout of the chosen cluster."""
 
     store: Store
     keys: Keys

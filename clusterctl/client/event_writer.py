@@ -31,7 +31,7 @@ class EventWriter:
     keep_empty_fields: bool = False
 
     async def emit(self, event: str, /, **fields: Any) -> EventRecord:
-        """Return the stored event. Raises `StoreError`, and `Failure` if a guard does not hold."""
+        """Store an event and return it. Raises `StoreError`, or `Failure` if a guard fails."""
         if not self.keep_empty_fields:
             fields = {key: value for key, value in fields.items() if value not in (None, "")}
         store, wall = self.connection.store, self.connection.clock.wall()

@@ -65,9 +65,9 @@ def _store_failure(error: StoreError) -> Failure:
     detail = f" ({brief})" if brief else ""
     if isinstance(error, Denied):
         return Failure(
-            f"the cluster's store does not permit this{detail}",
+            f"the cluster's store denied permission for this request{detail}",
             ExitCode.NOT_PERMITTED,
-            "run it as root on a server of the cluster, or with --context FILE of an administrator",
+            "run this as root on a cluster server, or with an administrator's --context FILE",
         )
     if isinstance(error, Indeterminate):
         return Failure(
@@ -97,7 +97,7 @@ def _store_failure(error: StoreError) -> Failure:
 def _system_failure(error: OSError) -> Failure | None:
     if isinstance(error, PermissionError):
         name = error.filename or "this"
-        return Failure(f"no permission to use {name}", ExitCode.NOT_PERMITTED, "run it as root")
+        return Failure(f"no permission to use {name}", ExitCode.NOT_PERMITTED, "run this as root")
     if isinstance(error, FileNotFoundError | IsADirectoryError | NotADirectoryError):
         return Failure(f"{error.filename}: {error.strerror}", ExitCode.USAGE)
     if error.errno in (errno.ENOSPC, errno.EROFS, errno.EIO):

@@ -86,12 +86,12 @@ class Answers:
         return Logs(sorted(lines, key=lambda line: line.at_wall), notes, silent)
 
     async def look_for_agents(self) -> set[str]:
-        """Return the queried servers whose agent is running, and note stopped agents."""
+        """Return the queried servers whose agent is running, and add a note for each other one."""
         keys = self._connection.keys
         sessions = await self._connection.store.list(keys.session(""))
         there = {keys.parse(item.key)[-1] for item in sessions.items} & set(self._query.servers)
         for server in self._there - there:
-            self._notes[server] = "its agent is unreachable"
+            self._notes[server] = "the server's agent is unreachable"
         self._there = there
         return there
 
@@ -103,9 +103,11 @@ class Answers:
                 while there.difference(self.latest):
                     self._arrived.clear()
                     await self._arrived.wait()
-        slow = f"no answer within {REPLY_TIMEOUT_S:g} s; is it down, or its agent an older version?"
+        slow = (
+            f"no answer within {REPLY_TIMEOUT_S:g} s; the server is down, or its agent is too old"
+        )
         for server in set(self._query.servers).difference(self.latest):
-            self._notes[server] = slow if server in there else "its agent is unreachable"
+            self._notes[server] = slow if server in there else "the server's agent is unreachable"
         return self.take()
 
 

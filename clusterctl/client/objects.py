@@ -66,7 +66,7 @@ def parse_revision(text: str, least: int = 1) -> int:
 
 
 def refs_of(names: Iterable[str]) -> list[Ref]:
-    """Return the objects that a manifest names as `Kind/name`."""
+    """Parse the `Kind/name` entries of a revision's manifest into object references."""
     return sorted(Ref.parse(name) for name in names)
 
 

@@ -8,7 +8,7 @@ from reconciler.ports.store import MemberHealth
 
 
 class QuorumLost(Failure):
-    """A member of the store has said that it has no leader."""
+    """The error raised when an etcd member reports that it has no leader."""
 
     def __init__(self, members: Sequence[MemberHealth]) -> None:
         here = [member.server for member in members if member.reachable]
@@ -16,7 +16,7 @@ class QuorumLost(Failure):
         text = "the cluster's store has no leader, so it has no quorum"
         command = "on each server: systemctl status clusterctl-etcd; check the network"
         if here and away:
-            text += f" (an answer from {', '.join(here)}; none from {', '.join(away)})"
+            text += f" (reachable: {', '.join(here)}; unreachable: {', '.join(away)})"
             command = f"on {' or '.join(away)}: systemctl start clusterctl-etcd"
         text += (
             ". Nothing starts or moves now. Groups with onStoreLoss: keep continue to run while "

@@ -26,7 +26,7 @@ LEASE_S = 30.0
 async def posted(
     connection: Connection, key: str, request: Callable[[int], Record], lease_s: float = LEASE_S
 ) -> AsyncIterator[None]:
-    """Keep `request(lease)` under the key while the block runs. Raises `StoreError`."""
+    """Store a leased request under the key during the `with` block. Raises `StoreError`."""
     store = connection.store
     lease = (await store.grant(lease_s)).lease
     try:

@@ -1,4 +1,4 @@
-"""Writes the files of `--save` options without destroying a file of another kind."""
+"""Writes the output file of a `--save` option, without overwriting an unrelated file."""
 
 from pathlib import Path
 

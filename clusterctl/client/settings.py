@@ -16,7 +16,7 @@ _MAX_CONTEXT_BYTES = 1 << 20
 
 @dataclass(frozen=True, slots=True)
 class Tls:
-    """Paths of the CA and of this user's certificate and key."""
+    """The paths of the CA certificate, and of this user's certificate and key."""
 
     ca: str
     cert: str
@@ -35,7 +35,7 @@ class Settings:
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """The user's choice on the command line or in the environment; None means not chosen."""
+    """Connection settings from the command line or the environment; None means not given."""
 
     cluster: str | None = None
     endpoints: str | None = None
@@ -61,7 +61,7 @@ def resolve(choice: Choice) -> Settings:
             "clusterctl cluster init NAME, or --context FILE, or --endpoints URL --cluster NAME",
         )
     if "/" in cluster:
-        raise Failure(f"{cluster!r} is not the name of a cluster", ExitCode.USAGE)
+        raise Failure(f"{cluster!r} is not a valid cluster name", ExitCode.USAGE)
     return Settings(cluster, endpoints, _tls(context, endpoints), choice.timeout_s)
 
 
@@ -80,7 +80,7 @@ def _context(choice: Choice) -> Mapping[str, Any]:
         if choice.endpoints and choice.cluster and not choice.context:
             return {}
         raise Failure(
-            f"no permission to read {path}", ExitCode.NOT_PERMITTED, "run it as root"
+            f"no permission to read {path}", ExitCode.NOT_PERMITTED, "run this as root"
         ) from None
     except UnicodeDecodeError:
         raise Failure(f"{path} is not a text file in UTF-8", ExitCode.USAGE) from None
@@ -142,7 +142,7 @@ def _readable(path: Path) -> None:
             return
     except PermissionError:
         raise Failure(
-            f"no permission to read {path}", ExitCode.NOT_PERMITTED, "run it as root"
+            f"no permission to read {path}", ExitCode.NOT_PERMITTED, "run this as root"
         ) from None
     except OSError as error:
         raise Failure(f"{path}: {error.strerror}", ExitCode.USAGE) from None

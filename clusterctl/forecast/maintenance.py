@@ -64,7 +64,7 @@ def _of_group(
         if new is not None and new.owner and (owned is None or new.epoch > owned.epoch):
             yield f"starts on {new.owner}"
         elif owned.wanted is Wanted.ONLINE if owned else _starts_by_itself(snapshot, group):
-            yield "starts as soon as its rules allow it"
+            yield "starts as soon as its constraints allow it"
     elif why := doubt(owned.owner or "", records):
         yield f"may be restarted or taken over, because {owned.owner} {why}"
     elif new is not None and new.releasing:
@@ -72,7 +72,7 @@ def _of_group(
     else:
         yield from _on_its_owner(snapshot, owned, earlier)
     if (way := records.returns.get(group)) is not None:
-        yield f"goes back to {way.server}"
+        yield f"moves back to {way.server}"
     for operation in records.pending_operations(f"group/{group}"):
         yield f"the {operation.kind} that {operation.who} asked for continues"
 

@@ -132,7 +132,7 @@ class Model:
         }
 
     def come_to_rest(self, served: set[str], until: float = 0.0) -> None:
-        """Simulate until all groups in `served` are available, or no timeout can help."""
+        """Simulate until all groups in `served` are available, or all timeouts have expired."""
         timing, self._busy_at = self.specs.timing, self.now
         noticed_s = timing.silence + timing.challenge_timeout + LOOK_AGAIN_S
         for _ in range(MAX_STEPS):
@@ -153,7 +153,7 @@ class Model:
         return sorted(self._sessions.keys() & self.specs.servers.keys() - self.wiring.off)
 
     def _step(self) -> float:
-        """Let each agent decide once. Return when the next step is due."""
+        """Run each simulated agent's decision once, and return the time of the next step."""
         revision, timing = self.store.revision, self.specs.timing
         self._finish_what_is_due()
         self._keep_sessions()

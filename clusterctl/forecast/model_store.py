@@ -1,4 +1,4 @@
-"""Holds the records of a model, in the shape that a `Snapshot` takes them."""
+"""Holds the store records of a simulated cluster, as the tables that `Snapshot` expects."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -40,7 +40,7 @@ class ModelStore:
         return found
 
     def put(self, key: str, record: Record | None, now: float) -> None:
-        """Write a key under run/; without a record, delete it."""
+        """Write a record to a key under run/, or delete the key if the record is None."""
         _, area, *name = self.keys.parse(key)
         self.revision += 1
         stored = record and Stored(record, self.revision, now)

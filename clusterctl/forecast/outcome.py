@@ -197,7 +197,7 @@ def _why_not(model: Model, group: str, servers: Sequence[str]) -> tuple[str, str
             "",
         )
     if not model.wiring.has_quorum:
-        return model.stop_causes.get(group, "no server may start it without the store"), ""
+        return model.stop_causes.get(group, "no group may start without the store"), ""
     for stored in model.store.area("pauses").values():
         if stored.record.target in (CLUSTER, f"group/{group}"):
             return pause_words(stored.record), resume_command(stored.record)
@@ -252,7 +252,7 @@ def _notes(model: Model, faults: Faults) -> Iterator[str]:
     for what, verb in verbs.items():
         names = sorted(name for kind, name in model.unmeasured if kind == what)
         if names and model.outages.keys() & model.serving():
-            yield f"never measured, so assumed to take no time: {verb} {', '.join(names)}"
+            yield f"steps never measured are assumed to take no time: {verb} {', '.join(names)}"
     if faults.cuts and model.specs.monitors:
         yield "monitors are not simulated; a real monitor may detect the cut link and move a group"
     if faults.cuts:
@@ -262,4 +262,4 @@ def _notes(model: Model, faults: Faults) -> Iterator[str]:
         if routed := [one for one in addresses if not network_of(model.specs, one)]:
             yield f"routes are not simulated; clients may lose {', '.join(routed)}"
     if model.wiring.off - faults.killed:
-        yield f"servers that also end up off: {', '.join(sorted(model.wiring.off - faults.killed))}"
+        yield f"also powered off in the end: {', '.join(sorted(model.wiring.off - faults.killed))}"

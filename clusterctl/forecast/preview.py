@@ -100,7 +100,7 @@ def preview(records: StoredRecords, old: Specs, new: Specs, wall: float) -> tupl
         if changes and keys.group(group) in records.unreadable:
             found.append(_unreadable(records, group))
         elif not after.is_final and changes and not (moved and moved.starts_on):
-            found.append(Impact(group, "no forecast: too many groups change", stops_on=here))
+            found.append(Impact(group, "effect unknown: too many groups change", stops_on=here))
         elif moved is not None:
             away = _whole(records, group, now) if moved.starts_on else None
             found.append(replace(moved, about_ms=away))
@@ -108,7 +108,7 @@ def preview(records: StoredRecords, old: Specs, new: Specs, wall: float) -> tupl
             found.extend(_restarted(records, group, now, old, new))
             stays = will and will.owner == here and not pause_for(records, f"group/{group}")
             if changes and stays and here not in new.servers_of(group):
-                text = f"stays on {here} for now: none of its new servers can take it"
+                text = f"stays on {here} for now: none of its new servers can run it"
                 found.append(Impact(group, text, kind=ImpactKind.STAY))
         elif changes and group in new.groups and records.sessions:
             found.extend(_unowned(group, new, after))
@@ -122,7 +122,9 @@ def _unreadable(records: StoredRecords, group: str) -> Impact:
     """
     reports = (one for one in records.group_status.values() if one.group == group)
     here = min((one.server for one in reports if one.phase is not Phase.OFFLINE), default=None)
-    return Impact(group, "no forecast: this version cannot read the group's record", stops_on=here)
+    return Impact(
+        group, "effect unknown: this version cannot read the group's record", stops_on=here
+    )
 
 
 def _moved(
@@ -138,7 +140,7 @@ def _moved(
     elif here is None:
         kind, text = ImpactKind.START, f"starts on {there}"
     elif there is None:
-        kind, text = ImpactKind.STOP, f"stops on {here} and starts nowhere{_why(group, after)}"
+        kind, text = ImpactKind.STOP, f"stops on {here} and stays down{_why(group, after)}"
     else:
         kind, text = ImpactKind.MOVE, f"moves from {here} to {there}"
     return Impact(group, text, kind=kind, stops_on=here, starts_on=there)
@@ -170,7 +172,7 @@ def _why(group: str, after: _Settled) -> str:
 def _restarted(
     records: StoredRecords, group: str, now: Ownership, old: Specs, new: Specs
 ) -> list[Impact]:
-    """Return the resources that stop or start in place, with their dependents."""
+    """Return the resources that stop or start without their group moving, and their dependents."""
     before, after = old.resources_of(group), new.resources_of(group)
     report = records.group_status.get((now.owner or "", group))
     waiting = {retry.resource for retry in report.retries} if report else set()
@@ -209,7 +211,7 @@ def _grown(
     for name in sorted(set(before) & set(after)):
         was, now = before[name].spec.mirror(), after[name].spec.mirror()
         if was is not None and now is not None and was.size < now.size:
-            how = "at its restart" if name in again else "while in use"
+            how = "when it is restarted" if name in again else "while in use"
             yield f"{name} grows from {format_size(was.size)} to {format_size(now.size)} {how}"
             if not now.file:
                 yield f"{name} grows only once the added range of both devices is all zeros"
@@ -311,7 +313,7 @@ def _online(
 
 
 def coordinators_view(records: StoredRecords, specs: Specs, wall: float) -> Snapshot | None:
-    """Return the coordinator's snapshot, as if every server with a session were heard and
+    """Build the coordinator's snapshot, assuming that all servers with a store session are
     healthy."""
     leader = records.coordinator.server if records.coordinator else ""
     me = leader if leader in records.sessions else next(iter(sorted(records.sessions)), None)

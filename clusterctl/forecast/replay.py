@@ -112,7 +112,7 @@ class Replay:
             granted = write.reason is not None and write.reason.name == "group_granted"
             if isinstance(record, Verdict) or (isinstance(record, Ownership) and granted):
                 found += [
-                    f"{one.server} is {'' if one.eligible else 'not '}fit for {record.group}: "
+                    f"{one.server} is {'' if one.eligible else 'not '}eligible for {record.group}: "
                     + one.reason
                     for one in record.candidates
                 ]
@@ -140,9 +140,9 @@ class Replay:
         yield from ("", *table(("SERVER", "SEEN AS", "LAST HEARD", "SESSION", "OWNED"), rows))
         yield from ("", "Decided again", *(f"  {step}" for step in self.steps or ["nothing"]), "")
         yield (
-            "this differs from the recorded decision:"
+            "the replayed decision differs from the recorded decision:"
             if differences
-            else "this matches the recorded decision"
+            else "the replayed decision matches the recorded decision"
         )
         yield from (f"  {line}" for line in differences)
 

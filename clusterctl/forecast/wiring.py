@@ -103,7 +103,7 @@ class Wiring:
 
     @cached_property
     def _plugged(self) -> Mapping[str, set[str]]:
-        """Map each network and other heartbeat path to the running servers that are on it."""
+        """Map each heartbeat path, such as a network, to the running servers connected to it."""
         cluster, servers = self.specs.cluster.spec, self.specs.servers.items()
         ends = {path.name: set(path.devices) for path in cluster.heartbeat_paths}
         for network in cluster.networks:
@@ -148,13 +148,13 @@ class Wiring:
     def why_no_fence(self, intent: FenceIntent) -> str:
         """Return why this fence attempt would fail, or "" if it would succeed."""
         if intent.victim in self.unfenceable:
-            return "its fence device does not answer"
+            return "the server's fence device does not answer"
         if failed := self.failed_tests.get((intent.executor, intent.victim, intent.level)):
-            return f"its last self-test failed: {failed}"
+            return f"the fence device's last self-test failed: {failed}"
         fencing = self.specs.servers[intent.victim].spec.fencing
         for _, device in fence_devices(fencing.levels[intent.level]) if fencing else ():
             address = str(device.get("address") or device.get("url") or "")
             host = urlsplit(address).hostname if "://" in address else address
             if (intent.executor, network := network_of(self.specs, host or "")) in self.cuts:
-                return f"its fence device is in network {network}, which is cut"
+                return f"the server's fence device is in network {network}, which is cut"
         return ""

@@ -1,6 +1,6 @@
 """Reads /etc/clusterctl/cluster.json: the cluster-wide settings chosen by `cluster init`.
 
-Every joiner gets a copy.
+Every server that joins gets a copy.
 """
 
 import ipaddress
@@ -108,6 +108,6 @@ def require_free(addresses: Sequence[str], ports: Sequence[int]) -> None:
                 except OSError as error:
                     raise BootstrapError(
                         f"port {port} of {text} is in use; find the program with "
-                        f"`ss -ltnp 'sport = :{port}'` (an etcd of the distribution: "
+                        f"`ss -ltnp 'sport = :{port}'` (if it is the distribution's etcd: "
                         "`systemctl disable --now etcd`) and repeat this command"
                     ) from error

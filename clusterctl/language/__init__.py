@@ -24,7 +24,7 @@ def current_language() -> str:
 
 @contextmanager
 def use_language(tag: str) -> Iterator[None]:
-    """Choose the language for this task and those that it starts. An unknown tag means English."""
+    """Set the language for this asyncio task and its children. An unknown tag means English."""
     token = _current.set(language_of(tag) or ENGLISH)
     try:
         yield
@@ -66,7 +66,7 @@ def _(text: str, /, **fields: object) -> str:
 
 
 def N_(text: str) -> str:  # noqa: N802 - gettext's usual name
-    """Mark a constant for the catalogue. `_` translates it later, where it is shown."""
+    """Mark a constant string as translatable. `_` translates it later, where it is shown."""
     return text
 
 

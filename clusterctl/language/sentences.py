@@ -7,9 +7,9 @@ translation says what each field holds:
     {0:text}   another of our texts, which is translated too
     {0:raw}    anything, such as a user's reason or a program's output; it stays
 
-Messages are often joined from several texts, so a line is also cut at its punctuation. Of all ways
-to read a line, the one that explains the most characters wins. What nothing explains stays English,
-and so does a line that is too long or has too many readings.
+Messages are often joined from several texts, so a line is also cut at its punctuation. Of all
+possible matches, the one that covers the most characters is used. Unmatched text stays in English,
+as does a line that is too long or has too many possible matches.
 """
 
 import functools
@@ -70,7 +70,7 @@ class _Template:
         return self.length <= _VAGUE and not re.search("[:;(]", "".join(self.literals))
 
     def is_confirmed_by(self, values: Sequence[str], parts: Sequence[_Reading]) -> bool:
-        """Return whether the field values are specific enough to trust a vague template."""
+        """Return whether the field values make a match of a very generic template plausible."""
         texts = [n for n, value in enumerate(values) if value and self.kinds[n] == "text"]
         ours = [n for n in texts if 2 * parts[n].explained > len(values[n])]
         if not all(n in ours or _is_name(values[n]) for n in texts):
@@ -78,7 +78,7 @@ class _Template:
         return bool(ours) or _is_name(values[0])
 
     def accepts(self, number: int, value: str) -> bool:
-        """Return whether a field can hold this value."""
+        """Return whether the value is valid for this placeholder of the template."""
         if (kind := self.kinds[number]) == "raw":
             return True
         if value.count("(") != value.count(")"):
@@ -99,7 +99,7 @@ class _TooManySteps(Exception):
 
 
 class Translator:
-    """Translates into one language."""
+    """Translates English messages into one language by matching them against templates."""
 
     def __init__(self, translations: Mapping[str, str]) -> None:
         self._translations = translations
@@ -198,7 +198,7 @@ class _Parser:
                         yield found
 
     def _cut(self, text: str, template: _Template, number: int) -> Iterator[tuple[str, ...]]:
-        """Yield each way to cut the text into values for the fields from `number` on."""
+        """Yield each way to split the text into values for the placeholders from `number` on."""
         literal = template.literals[number + 1]
         if number + 2 == len(template.literals):
             if text.endswith(literal) and template.accepts(number, text.removesuffix(literal)):
@@ -211,7 +211,7 @@ class _Parser:
                     yield (value, *rest)
 
     def _fill(self, template: _Template, values: Sequence[str]) -> _Reading | None:
-        """Return the translation with these values, unless they seem to match by chance."""
+        """Fill the translated template with these values, unless the match looks accidental."""
         parts = [self._value(template.kinds[n], value) for n, value in enumerate(values)]
         if template.is_vague and not template.is_confirmed_by(values, parts):
             return None

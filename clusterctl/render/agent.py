@@ -37,7 +37,7 @@ def _overview(metadata: AgentMetadata) -> Iterator[str]:
         facts += f", default {parameter.default}" if parameter.default else ""
         text = f"  {parameter.name} <{facts}> {parameter.summary}"
         yield from textwrap.wrap(text, _WIDTH, subsequent_indent="      ", break_on_hyphens=False)
-    yield from ("", "Actions, with the times that apply unless the spec overrides them:")
+    yield from ("", "Actions, with their default timing, which the spec can override:")
     yield from (f"  {_action(each)}" for each in metadata.actions if each.name != "meta-data")
 
 
@@ -48,7 +48,7 @@ def _parameter(parameter: AgentParameter) -> Iterator[str]:
     rows.append(("default", parameter.default or "none"))
     rows.append(("change", "reloads it" if parameter.reloadable else "restarts the resource"))
     if parameter.deprecated:
-        rows.append(("note", "the agent's author advises against it"))
+        rows.append(("note", "this parameter is deprecated"))
     yield ""
     yield from (f"  {label:<9} {text}" for label, text in rows)
 

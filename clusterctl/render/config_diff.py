@@ -15,7 +15,7 @@ MAX_LINES = 5000
 def diff_lines(
     old: Manifest, new: Manifest, contents: Mapping[str, bytes], *, secrets: bool
 ) -> Iterator[str]:
-    """Yield a line for each entry that differs, followed by its differences."""
+    """Yield a heading for each file that differs, followed by the file's differences."""
     private = {entry.path for entry in (*old.entries, *new.entries) if _is_private(entry)}
     for before, after in differences(old.entries, new.entries):
         entry = next(one for one in (after, before) if one is not None)
@@ -26,7 +26,7 @@ def diff_lines(
             contents[side.digest] if side and side.digest else b"" for side in (before, after)
         )
         if one != other and not secrets and is_within(entry.path, private):
-            yield "  it is not world-readable; --show-secrets shows the content"
+            yield "  the file is not world-readable; --show-secrets shows the content"
         elif one != other:
             yield from (verbatim(clean(f"  {line.expandtabs()}")) for line in _content(one, other))
 

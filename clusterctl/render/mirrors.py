@@ -41,7 +41,7 @@ def mark(view: MirrorView, style: Style) -> str:
 
 
 def behind(side: SideView, now_wall: float) -> str:
-    """Return the age of a side's data."""
+    """Return how far one copy of a mirror lags behind, as text."""
     if side.has_all:
         return "nothing"
     if side.as_of_wall is None:
@@ -50,7 +50,7 @@ def behind(side: SideView, now_wall: float) -> str:
 
 
 def details(view: MirrorView, now_wall: float, style: Style) -> list[str]:
-    """Return the lines with everything about one mirror."""
+    """Return the detailed status of one mirror, as lines of text."""
     size = f"  {amount(view.size)}" if view.size else ""
     mode = "  asynchronous" if any(s.status and s.status.asynchronous for s in view.sides) else ""
     lines = [f"mirror {view.name} of group/{view.group}  {mark(view, style)}{size}{mode}"]
@@ -99,7 +99,7 @@ def _sides(view: MirrorView, now_wall: float) -> list[tuple[str, ...]]:
 
 
 def _size(side: SideView) -> str:
-    """Return the size of this side, and that of its device if it is larger."""
+    """Return the size of one copy of a mirror, plus its device's size if that is larger."""
     status = side.status
     if status is None or not status.size:
         return "-"
@@ -109,7 +109,7 @@ def _size(side: SideView) -> str:
 
 def _data(side: SideView, now_wall: float) -> str:
     if side.has_all:
-        return "up to now"
+        return "up to date"
     if side.as_of_wall is None:
         return "as of: unknown"
     return f"as of {age(now_wall - side.as_of_wall)} ago"

@@ -27,7 +27,7 @@ def plan_lines(plan: Plan, estimates: Mapping[Impact, Estimate], style: Style) -
     """Return the lines that show the changes, their effects, and what blocks them."""
     lines = [*effect_lines(plan, estimates), *plan.consequences]
     if plan.refusal is not None:
-        lines += ["apply would refuse this:"]
+        lines += ["apply would refuse this change:"]
         lines += [f"  {one.removeprefix('refused: ')}" for one in plan.refusal.message.split("\n")]
         lines += [f"  next: {plan.refusal.next_command}"]
     return painted_changes(plan.proposal.changes, style) + [style.plain(clean(s)) for s in lines]
@@ -42,7 +42,7 @@ def effect_lines(plan: Plan, estimates: Mapping[Impact, Estimate]) -> Iterator[s
             outage = " (stays down)"
         yield clean(f"effect: group/{effect.group}: {effect.text}{outage}")
     if plan.is_unforeseeable:
-        yield "effect: not known, because no agent has a session; see clusterctl status"
+        yield "effect: not known, because no agent is connected to the store; see clusterctl status"
     elif plan.proposal.changes and not plan.effects and not plan.stops:
         yield "effect: nothing that runs is interrupted"
 
@@ -53,11 +53,11 @@ def _stays_down(plan: Plan, effect: Impact) -> bool:
 
 def _about(estimate: Estimate | None) -> str:
     if estimate is None:
-        return "the outage was never measured"
+        return "the downtime cannot be estimated, because it was never measured"
     basis = "as last measured"
     if estimate.starts > 1:
         basis = f"at worst {_time(estimate.slowest_ms)} in {estimate.starts} starts"
-    stop = "" if estimate.stops else ", plus a stop that was never measured"
+    stop = "" if estimate.stops else ", plus the stop time, which was never measured"
     return f"down for about {_time(estimate.about_ms)}, {basis}{stop}"
 
 
@@ -71,10 +71,10 @@ def listed(names: Sequence[str], most: int) -> str:
 
 
 def remarks(plan: Plan) -> Iterator[str]:
-    """Yield the warnings, and the objects that the files do not mention."""
+    """Yield the plan's warnings, and a note on stored objects that are not in the spec files."""
     yield from map(str, plan.warnings)
     if others := [short(ref) for ref in plan.not_in_files]:
-        yield f"in the cluster, but not in your files: {listed(others, 5)}"
+        yield f"these objects are in the cluster, but not in your files: {listed(others, 5)}"
 
 
 def apply_command(paths: Sequence[str], request: Request, revision: int) -> str:

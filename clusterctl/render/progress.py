@@ -74,7 +74,7 @@ class ProgressLine:
         self._stream.flush()
 
     def end(self) -> None:
-        """Leave the last line as it is, and continue below it."""
+        """Finish the progress line, so that further output begins on a new line."""
         if self._drawn:
             self._stream.write("\n")
             self._stream.flush()

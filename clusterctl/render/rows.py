@@ -54,7 +54,7 @@ def headers(kind: str, *, wide: bool) -> Row:
 
 
 def row(cluster: ClusterState, ref: Ref, style: Style, *, wide: bool) -> Row:
-    """Return the cells of one object, with colours."""
+    """Return the coloured cells of one object's table row."""
     short, more = _ROWS[ref.kind](cluster, ref.name, style)
     return (*short, *more) if wide else short
 
@@ -239,7 +239,7 @@ def _operation_document(cluster: ClusterState, name: str) -> dict[str, Any]:
 
 
 def reason_of(reasons: tuple[str, ...]) -> str:
-    """Return all reasons as the text of one cell."""
+    """Join the reasons for an object's state into the text of one table cell."""
     return clean("; ".join(reason for reason in reasons if reason)) or "-"
 
 

@@ -23,7 +23,7 @@ STEPS: Mapping[str, tuple[str, ...]] = {
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One step. `at_ms` counts from the start of the timeline. `server` reported the event."""
+    """One step of a failover, reported by `server` `at_ms` after the timeline's start."""
 
     name: str
     at_ms: float

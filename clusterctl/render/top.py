@@ -19,7 +19,7 @@ _MAX_PROBLEMS = 4
 
 
 def top_json(health: Health, usage: Mapping[str, ServerUsage], order: str) -> dict[str, list[Row]]:
-    """Return the JSON document of `top -o json`. What is not known is None."""
+    """Return the JSON document of `top -o json`. Unknown values are None."""
     usage = {
         s.name: usage[s.name] for s in health.servers if s.state == "online" and s.name in usage
     }

@@ -40,7 +40,7 @@ _FORMS = {
         "a secret option": rf"(?:(?<![\w-])-[\w-]{{0,40}}{_WORD}|identified by) +{_VALUE}",
         "a password in SQL": r"\bpassword +'([^'\n]+)'",
         "a password in a file": rf"\b(?:requirepass|masterauth|auth_pass|bindpw) +{_VALUE}",
-        "a login of Oracle": r"\b(?:sqlplus|rman target) (?:-\w+ ){0,5}[\"']?\w+/([^\s@\"']+)",
+        "an Oracle login": r"\b(?:sqlplus|rman target) (?:-\w+ ){0,5}[\"']?\w+/([^\s@\"']+)",
         "a login option": r"(?: -u| --user)[ =][^\s:]{1,100}:([^\s\"']+)",
         "a password option": rf"\b(?:(?:mysql|mariadb)[^\n]{{0,200}}? (?-i:-p)"
         r"|(?-i:ipmitool.{0,200}? -P|redis-cli.{0,200}? -a|ldap.{0,200}? -w) "
@@ -117,7 +117,7 @@ class Redactor:
 
 
 def _names_in(items: list[Any], name: str) -> list[str]:
-    """Return a name for each list entry: the option before it, or else the list's name."""
+    """Name each list entry after the option before it (as in argv), or else after the list."""
     before = ["", *items][: len(items)]
     return [
         one if isinstance(one, str) and re.fullmatch(r"-[\w-]+", one) else name for one in before

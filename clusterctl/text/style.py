@@ -1,4 +1,4 @@
-"""Defines marks and colours. Every state has a shape and a word, so colours are not needed."""
+"""Defines the symbols and colours of states. Output remains readable without colours."""
 
 import os
 import re
@@ -41,7 +41,7 @@ def tone_of(state: str) -> Tone:
 
 @dataclass(frozen=True, slots=True)
 class Style:
-    """Formats text for one terminal."""
+    """Formats text with the colours and symbols that one output stream supports."""
 
     color: bool = False
     ascii_only: bool = False

@@ -65,7 +65,7 @@ class ClusterState:
     def text(self, ref: Ref) -> str:
         """Return the object's YAML exactly as written. Raises `KeyError`."""
         if ref.kind == "Group" and (origin := self._derived.get(ref.name)) is not None:
-            return f"# made by the cluster to follow the hybrid disk of group/{origin}\n"
+            return f"# generated for the secondary of the hybrid disk of group/{origin}\n"
         return self.stored.objects[str(ref)].text
 
     def group(self, name: str) -> GroupView:
@@ -97,7 +97,7 @@ class ClusterState:
 
 
 async def read_run(connection: Connection) -> StoredRecords:
-    """Read all records under run/ and status/."""
+    """Read all runtime records, which are stored under run/ and status/."""
     timeout_s = connection.settings.timeout_s
     run, status = await asyncio.gather(
         connection.store.list(connection.keys.run, timeout_s=timeout_s),
@@ -111,7 +111,7 @@ def _pairs(listing: Listing) -> list[tuple[str, bytes]]:
 
 
 async def read_stored_specs(connection: Connection) -> "tuple[HeadInfo | None, StoredSet]":
-    """Read the current revision and its texts, from which changes are computed."""
+    """Read the current spec revision with its YAML texts, as the base for a change."""
     head = await connection.repository.head()
     return head, await connection.repository.read(head.revision if head else None)
 

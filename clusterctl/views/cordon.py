@@ -16,22 +16,22 @@ def cordon_words(server: str, records: StoredRecords) -> str:
     if cordon is None:
         return ""
     if not cordon.boot_id:
-        word = f"is drained and takes no groups{drain_end_words(cordon)}"
+        word = f"is drained and accepts no groups{drain_end_words(cordon)}"
     elif session is not None and session.boot_id != cordon.boot_id:
         return ""  # it was for that boot, and the server has started again since
     elif cordon.requester is Requester.FINAL_ACTION:
         # A restarted agent belongs to the same boot, so it gets no groups either.
-        word = "was evacuated and takes no groups until its next boot"
+        word = "was evacuated and accepts no groups until its next boot"
     elif session is None:
         word = "is shut down"
     else:
-        word = "is being shut down and takes no groups until its next boot"
+        word = "is being shut down and accepts no groups until its next boot"
     why = f": {cordon.why}" if cordon.why else ""
     return f"{word} (by {cordon.who}{why})"
 
 
 def undrain(server: str, records: StoredRecords) -> str:
-    """Return the command that lets the server take groups again."""
+    """Return the command that allows the server to run groups again."""
     procedure = records.procedures.get(CLUSTER)
     if procedure is not None and procedure.is_open and server in procedure.boots:
         return next_for(procedure)  # `undrain` would be refused

@@ -13,9 +13,9 @@ from specs.object_ref import ObjectRef
 from specs.spec_set import SpecSet
 
 _NOT_COMPARED = {
-    SyncState.WAITING: "the files are being written",
-    SyncState.UNREADABLE: "the files cannot be read",
-    SyncState.INVALID: "the files are not valid",
+    SyncState.WAITING: "the spec files are still being written",
+    SyncState.UNREADABLE: "the spec files cannot be read",
+    SyncState.INVALID: "the spec files are not valid",
 }
 
 
@@ -58,7 +58,7 @@ def drift_from_sync(records: StoredRecords, wall: float) -> SpecDrift | None:
     if status is None:
         return None
     is_running = status.syncer in records.syncers
-    unknown = _NOT_COMPARED.get(status.state, "") if is_running else "no syncer runs"
+    unknown = _NOT_COMPARED.get(status.state, "") if is_running else "no sync process is running"
     overridden = {
         ObjectRef.parse(
             name
@@ -85,7 +85,7 @@ def state_drift(specs: SpecSet, revision: int, records: StoredRecords) -> Iterat
     """
     for name in specs.servers:
         if name not in records.sessions:
-            why, look = "its agent does not report", f"clusterctl why server/{name}"
+            why, look = "the server's agent is not reporting", f"clusterctl why server/{name}"
             yield StateDrift(f"server/{name}", name, f"at r{revision}", "unknown", why, look)
     for name, read in lagging(records, revision).items():
         why, look = (
@@ -111,7 +111,7 @@ def _of_group(view: GroupView, specs: SpecSet) -> Iterator[StateDrift]:
     for one in view.resources:
         if one.state != "active":
             name = f"resource/{one.name}"
-            why, verb = ("it is kept stopped", "start") if one.stopped else (one.reason, "why")
+            why, verb = ("stopped on request", "start") if one.stopped else (one.reason, "why")
             yield StateDrift(name, owner, "active", one.state, why, f"clusterctl {verb} {name}")
 
 

@@ -120,8 +120,8 @@ class GroupView:
 def group_view(
     group: str, records: StoredRecords, resources: Sequence[tuple[str, str]] = ()
 ) -> GroupView:
-    """Build the view of a group from what is known now. `resources` are the (name, type) pairs of
-    its spec."""
+    """Build the displayed state of a group from the current records. `resources` are the (name,
+    type) pairs of its spec."""
     ownership = records.groups.get(group)
     verdict = records.verdicts.get(group)
     report = _current_report(group, ownership, records)
@@ -183,7 +183,7 @@ def owner_lives(ownership: Ownership, records: StoredRecords) -> bool:
 
 
 def has_stopped(ownership: Ownership, records: StoredRecords) -> bool:
-    """Return whether the group is stopped: it has no owner, or the owner released it or is off."""
+    """Return whether the group has no owner, or its owner has released it or is powered off."""
     release = records.releases.get(ownership.group)
     if ownership.owner is None or (release is not None and release.epoch == ownership.epoch):
         return True
@@ -220,7 +220,10 @@ def _phase_of_record(
         return report.phase if report and stuck else Phase.STOPPING, reasons
     if report is None:
         return Phase.STARTING, (
-            f"{ownership.owner} got the group at epoch {ownership.epoch} and has not reported yet",
+            (
+                f"{ownership.owner} was assigned the group at epoch {ownership.epoch} and has not "
+                "reported yet"
+            ),
         )
     return report.phase, report.reasons
 
@@ -262,7 +265,7 @@ def _owner_gone(group: str, ownership: Ownership, records: StoredRecords) -> tup
     if session is not None and session.boot_id != ownership.boot_id:
         first = f"{owner} has rebooted since it was given group {group}"
     else:
-        first = f"{owner} owns the group but {doubt(owner, records)}; what runs there is unknown"
+        first = f"{owner} owns the group but {doubt(owner, records)}; its state there is unknown"
     reasons = [first]
     slot = records.fence_slot
     fence = records.fences.get(owner)

@@ -195,7 +195,7 @@ def _of_cluster(cluster: ClusterState, members: Sequence[MemberHealth]) -> list[
         left = len(members) - len(away) - (len(members) // 2 + 1)
         text = f"no answer from store member {', '.join(away)}"
         if left >= 0:
-            text += f"; {left} more may fail" if left > 0 else "; no other member may fail"
+            text += f"; {left} more may fail" if left > 0 else "; one more failure loses quorum"
         found.append(Attention(Severity.WARNING, "store", text))
     if alarm := next((member.alarm for member in members if member.alarm), ""):
         text = f"{alarm}: nothing can be started, moved or fenced"
@@ -215,7 +215,7 @@ def _of_cluster(cluster: ClusterState, members: Sequence[MemberHealth]) -> list[
 
 
 def _blocking(server: ServerView, groups: Sequence[Attention]) -> Attention:
-    """Return one alarm for a server that is not proven off and the groups that it blocks."""
+    """Return one alarm that names an unfenced, lost server and all groups that it blocks."""
     names = [item.subject.removeprefix("group/") for item in groups]
     more = f" and {len(names) - MAX_NAMES} more" if len(names) > MAX_NAMES else ""
     fence = server.last_fence
@@ -234,7 +234,7 @@ def _held_by(view: GroupView, records: StoredRecords) -> str:
 
 
 def _of_operations(records: StoredRecords) -> list[Attention]:
-    """Return the requests that wait for something, such as a start that waits for another group."""
+    """Return a warning for each waiting operation, such as a start waiting for another group."""
     return [
         Attention(
             Severity.WARNING,
@@ -264,7 +264,7 @@ def _of_group(view: GroupView, in_specs: bool, records: StoredRecords) -> list[A
     elif view.phase is Phase.ONLINE and view.reasons:
         found.append(Attention(Severity.WARNING, subject, text, look))
     if view.proof == "none":
-        text = "taken over without proof that its old owner has stopped: it may run twice"
+        text = "was taken over without proof that its old owner has stopped: it may run twice"
         found.append(Attention(Severity.CRITICAL, subject, text, f"clusterctl why {subject}"))
     if view.wanted != "offline":
         servers = f"clusterctl describe {subject}"
@@ -334,7 +334,7 @@ def _of_mirror(cluster: ClusterState, name: str) -> list[Attention]:
         return []
     text = "; ".join((view.state.value.replace("-", " "), *view.reasons))
     if view.progress is not None:
-        text = f"copying to the other side: {view.progress.percent:.0f} %"
+        text = f"resynchronising the secondary: {view.progress.percent:.0f} %"
     # If the other server is up, the mirror has a problem of its own.
     waits = view.state is MirrorState.ALONE and any(doubt(server, records) for server in sides)
     return [Attention(severity, f"resource/{name}", text, view.next_command, is_aftermath=waits)]
@@ -376,7 +376,7 @@ def _of_server(view: ServerView, away: Set[str], *, is_on: bool) -> list[Attenti
         found.append(Attention(Severity.WARNING, subject, text, release))
     failed = sorted({test.by for test in view.tests if test.live and not test.test.ok})
     if failed:
-        text = f"its fence device fails self-tests from {', '.join(failed)}"
+        text = f"its fence device fails the self-tests run from {', '.join(failed)}"
         test = f"on {failed[0]}: clusterctl fence test {view.name}"
         found.append(Attention(Severity.WARNING, subject, text, test))
     drill = view.last_drill

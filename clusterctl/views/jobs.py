@@ -24,7 +24,7 @@ def last_run(job: JobRecord, records: StoredRecords) -> JobRun | None:
         has_rebooted = session is not None and session.boot_id != owned.boot_id
         if not has_rebooted and not is_proven_off(run.server, records, owned.boot_id):
             return run
-    return run.model_copy(update={"outcome": RunOutcome.INTERRUPTED, "reason": "it was stopped"})
+    return run.model_copy(update={"outcome": RunOutcome.INTERRUPTED, "reason": "job stopped"})
 
 
 def job_json(job: JobRecord, records: StoredRecords) -> dict[str, Any]:
@@ -58,7 +58,9 @@ def job_notes(records: StoredRecords, wall: float) -> Iterator[tuple[str, str, s
         run = last_run(job, records)
         text = _problem(job, run, wall)
         if run and run.outcome is RunOutcome.RUNNING and run.server not in records.sessions:
-            text = f"the outcome of its last run is unknown, because {run.server} has no session"
+            text = (
+                f"the outcome of its last run is unknown, because {run.server} has no store session"
+            )
         if text:
             yield f"resource/{name}", text, f"clusterctl describe resource/{name}"
 
@@ -71,7 +73,7 @@ def _problem(job: JobRecord, run: JobRun | None, wall: float) -> str:
         )
         return f"{text}; to reset the schedule, rename the job"
     if job.missed:
-        return f"skipped since its last run: {job.missed} tick{'s' * (job.missed > 1)}"
+        return f"scheduled runs skipped since the last run: {job.missed}"
     if run is None:
         return ""
     name = f"its run of {date_and_time(run.tick_wall)} on {run.server}"

@@ -10,9 +10,11 @@ from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import FenceReason
 
 _FENCE_REASONS: Mapping[str, str] = {
-    FenceReason.SILENT: "silent, no answer to the challenge",
-    FenceReason.DEAF: "hears no majority of the servers, no answer to the challenge",
-    FenceReason.DESERTED: "lost its session and must not run its groups without one",
+    FenceReason.SILENT: "it sent no heartbeats and did not answer the liveness challenge",
+    FenceReason.DEAF: (
+        "it receives no heartbeats from a majority and did not answer the liveness challenge"
+    ),
+    FenceReason.DESERTED: "it lost its store session, without which its groups must not run",
     FenceReason.ASKED: "requested by an operator",
     FenceReason.DRILL: "fence drill requested by an operator",
 }
@@ -27,7 +29,7 @@ def fence_reason(stored: str) -> str:
 def doubt(server: str, records: StoredRecords) -> str:
     """Return why the server's reports may be stale, or "" if they can be trusted.
 
-    The phrase is written to follow the server's name, such as "has no session".
+    The phrase is written to follow the server's name, such as "has no store session".
     """
     slot = records.fence_slot
     if slot is not None and slot.victim == server:
@@ -35,26 +37,26 @@ def doubt(server: str, records: StoredRecords) -> str:
         return f"is being fenced by {slot.executor}, attempt {slot.attempt}: {why}"
     session = records.sessions.get(server)
     if session is None:
-        return "has no session"
+        return "has no store session"
     if is_proven_off(server, records, session.boot_id):
-        return "is proven off; its session has not expired yet"
+        return "is confirmed powered off; its store session has not expired yet"
     heard, deaf = ears(server, records)
     if heard:
         # A challenge stays in the store after it has ended, so later heartbeats take precedence.
         return ""
     challenge = records.challenges.get(server)
     if challenge is None:
-        return f"is not heard by {', '.join(deaf)}" if deaf else ""
+        return f"sends no heartbeats that reach {', '.join(deaf)}" if deaf else ""
     answer = records.answers.get(server)
     if answer is None or answer.nonce != challenge.nonce:
-        return f"has not answered the challenge of {challenge.challenger} yet"
+        return f"has not yet answered the liveness challenge from {challenge.challenger}"
     return (
         "" if answer.pulse_alive else "answers through the store, but its heartbeat daemon is dead"
     )
 
 
 def is_proven_off(server: str, records: StoredRecords, boot_id: str) -> bool:
-    """Return whether the server was successfully fenced during the boot with this id."""
+    """Return whether fencing has powered off the server since it booted with this boot ID."""
     fence = records.fences.get(server)
     return fence is not None and fence.proof_for(boot_id) is not None
 

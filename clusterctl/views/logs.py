@@ -21,4 +21,4 @@ def query_about(query: LogQuery, ref: Ref, cluster: ClusterState | None) -> LogQ
     try:
         return LogQuery.model_validate(query.model_dump() | {"resources": sorted(names)})
     except ValidationError:
-        raise UsageError(f"{ref.name!r} is not the name of an object") from None
+        raise UsageError(f"{ref.name!r} is not a valid object name") from None

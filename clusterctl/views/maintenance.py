@@ -1,4 +1,4 @@
-"""Describes pauses, move-backs, and the update, reboot or shutdown in progress."""
+"""Describes maintenance: pauses, groups due to move back, and updates, reboots and shutdowns."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -25,12 +25,12 @@ _STEPS = {
     ProcedureStep.STOP: "stopping the groups",
     ProcedureStep.DRAIN: "draining",
     ProcedureStep.COMMAND: "running the command",
-    ProcedureStep.QUORUM: "checking that the cluster can run without it",
+    ProcedureStep.QUORUM: "checking that the cluster can run without the server",
     ProcedureStep.POWER: "powering off",
-    ProcedureStep.VERIFY: "checking that it is healthy",
+    ProcedureStep.VERIFY: "checking that the server is healthy",
 }
 _STATES = {
-    ProcedureState.RUNNING: "is under way",
+    ProcedureState.RUNNING: "is in progress",
     ProcedureState.HALTED: "has halted",
     ProcedureState.CANCELLING: "is being cancelled",
     ProcedureState.CANCELLED: "was cancelled",
@@ -105,7 +105,7 @@ def step_words(procedure: Procedure) -> str:
 
 def procedure_words(procedure: Procedure) -> str:
     """Return a sentence about the progress of the procedure."""
-    text = f"the {procedure.kind} by {procedure.who} {_STATES[procedure.state]}"
+    text = f"the {procedure.kind} requested by {procedure.who} {_STATES[procedure.state]}"
     if procedure.kind is ProcedureKind.UPDATE:
         text += f" ({len(procedure.done)} of {len(procedure.servers)} servers)"
     if procedure.state is ProcedureState.RUNNING:
@@ -158,7 +158,7 @@ def maintenance_notes(records: StoredRecords) -> Iterator[tuple[str, str, str]]:
         else:
             yield (
                 f"group/{group}",
-                f"goes back to {way.server} as soon as that server can run it",
+                f"moves back to {way.server} as soon as that server can run it",
                 "",
             )
     for asked in records.operations.values():

@@ -1,4 +1,4 @@
-"""Shows one mirrored disk: what each side reports, what the record says, and the resulting state.
+"""Derives the state of one mirrored disk from its store record and both servers' reports.
 
 Called by `clusterctl mirror`, `status` and monitors. Pure; nothing is decided here.
 """
@@ -240,7 +240,7 @@ def _choice(name: str, statuses: Mapping[str, MirrorStatus | None]) -> tuple[tup
     """Return lines that describe each side's data, and the command to choose a side."""
     sides = tuple(holding(server, status) for server, status in statuses.items())
     if all(s and s.engine and s.consistent and not is_blank(s) for s in statuses.values()):
-        text = "both sides hold data, and nothing is copied: choose the side to overwrite"
+        text = "both mirror sides hold data, so nothing is copied: choose the side to overwrite"
         return (text, *sides), f"clusterctl mirror discard {name} --server SERVER"
     text = "no side is known to have all data: bring the missing disk back, or choose a side"
     return (text, *sides), f"clusterctl mirror promote {name} --server SERVER"
@@ -267,12 +267,12 @@ def _why_unsettled(servers: Mapping[str, str], sides: tuple[SideView, ...]) -> t
     }
     missing = [side for side in sides if servers[side.server] not in reported]
     if not missing:
-        return (text, "the reports of the sides are inconclusive: choose the side to keep")
+        return (text, "the mirror's status reports are inconclusive: choose the side to keep")
     return (text, *(f"{side.server}: {side.reason}" for side in missing))
 
 
 def _with_idle(servers: Mapping[str, str], sides: tuple[SideView, ...]) -> tuple[SideView, ...]:
-    """Return the sides, with idle servers of a shared disk showing the state of its active server.
+    """Give each idle server of a shared disk the mirror state of the server that uses the disk.
 
     Only the active server runs a mirror engine, but all of these servers have the same data.
     """
@@ -318,7 +318,7 @@ def _serving(
 
 
 def _present(server: str, name: str, records: StoredRecords) -> MirrorStatus | None:
-    """Return the report from the server's current boot; None without a session."""
+    """Return the server's mirror report from its current boot; None without a store session."""
     status, session = records.mirror_status.get((server, name)), records.sessions.get(server)
     if status is None or session is None or session.boot_id != status.boot_id:
         return None
@@ -332,14 +332,14 @@ def _side(
     current: bool,
 ) -> SideView:
     if status is None:
-        return SideView(server, current, "silent", "its agent does not report")
+        return SideView(server, current, "silent", "the server's agent is not reporting")
     if not status.engine:
         return SideView(server, current, "no-engine", status.problem, status=status)
     if serving is not None and serving.server == server:
         return SideView(server, current, SERVES, "", True, status=status)
     if status.serving and not status.over:
         return SideView(
-            server, current, "replaced", "it has not reported its new role yet", status=status
+            server, current, "replaced", "its new role is not reported yet", status=status
         )
     word, reason = _following(status)
     followed = status.connected and serving is not None and current
@@ -352,13 +352,13 @@ def _following(status: MirrorStatus) -> tuple[str, str]:
     if status.over:
         return "failed", status.over
     if status.isolated:
-        return "isolated", "frozen as a snapshot"
+        return "isolated", "this copy is frozen as a snapshot"
     if status.discard:
-        return "given-up", "its data is discarded and replaced once the other side is the primary"
+        return "given-up", "this copy will be overwritten once the other side is the primary"
     if not status.consistent:
-        return "copied-to", "its copy is incomplete"
+        return "copied-to", "this copy is incomplete"
     if status.fresh:
-        return "new", status.content or status.problem or "it has never received a copy"
+        return "new", status.content or status.problem or "this side has never been synchronised"
     return ("follows", "") if status.connected else ("not-connected", status.unfit)
 
 
@@ -370,9 +370,7 @@ def _state(
     record: MirrorRecord | None,
 ) -> tuple[MirrorState, tuple[str, ...], str]:
     if record is None:
-        text = (
-            "the mirror has never been served; the first start of its group makes one side current"
-        )
+        text = "the mirror has never had a primary; the first start of its group chooses one"
         return MirrorState.NEW, (text,), f"clusterctl describe group/{group}"
     holders = " and ".join(record.servers)
     only = f"only {holders} has all acknowledged data"
@@ -380,7 +378,7 @@ def _state(
         reasons = (only,) if len(record.servers) == 1 else ()
         return (
             MirrorState.STOPPED,
-            ("no server serves the mirror", *reasons),
+            ("the mirror has no primary", *reasons),
             f"clusterctl why group/{group}",
         )
     if serving.suspended:

@@ -39,7 +39,7 @@ def mirrors_of(cluster: ClusterState) -> list[MirrorView]:
 
 
 def mirrors_in(specs: SpecSet, records: StoredRecords) -> list[MirrorView]:
-    """Return all mirrors from specs and records."""
+    """Build the views of all mirrored disks from the given specs and runtime records."""
     found = []
     for name in sorted(specs.resources):
         sides = sides_of(specs, name)

@@ -13,7 +13,7 @@ def notifier_status(name: str, records: StoredRecords) -> dict[str, Any]:
     waits = f"; queued events: {record.waiting}" if record.waiting else ""
     return {
         "state": "failed" if record.failures else "ok" if name in records.notices else "unknown",
-        "reasons": [f"cannot send from {record.error}{waits}"] if record.failures else [],
+        "reasons": [f"sending fails from {record.error}{waits}"] if record.failures else [],
         "nextCommand": f"clusterctl notify test {name}" if record.failures else "",
         "sender": record.sender or None,
         "sent": record.sent,

@@ -15,22 +15,22 @@ from reconciler.decide.records.readiness import Lack, LackCode, ReadinessWarning
 
 _SENTENCES: Mapping[str, str] = MappingProxyType(
     {
-        LackCode.PROGRAM: "{name} is missing there",
-        LackCode.NOT_EXECUTABLE: "{name} cannot be executed there",
-        LackCode.INTERPRETER: "interpreter {name} is missing there",
-        LackCode.USER: "user {name} is missing there",
-        LackCode.USER_GROUP: "user group {name} is missing there",
-        LackCode.DIRECTORY: "directory {name} is missing there",
-        LackCode.FILE: "file {name} is missing there",
-        LackCode.DEVICE: "device {name} is missing there",
-        LackCode.FILE_SYSTEM: "the kernel there does not support {name}",
-        LackCode.KERNEL_MODULE: "kernel module {name} is missing there",
-        LackCode.INTERFACE: "interface {name} is missing there",
-        LackCode.SUBNET: "no interface there has a subnet that contains {name}",
-        LackCode.PORT: "another program listens on {name} there",
-        LackCode.UNIT: "unit {name} is missing there",
-        LackCode.AGENT: "agent {name} is missing there",
-        LackCode.REFUSED: "{name} refuses its parameters there",
+        LackCode.PROGRAM: "{name} is missing on that server",
+        LackCode.NOT_EXECUTABLE: "{name} cannot be executed on that server",
+        LackCode.INTERPRETER: "interpreter {name} is missing on that server",
+        LackCode.USER: "user {name} is missing on that server",
+        LackCode.USER_GROUP: "user group {name} is missing on that server",
+        LackCode.DIRECTORY: "directory {name} is missing on that server",
+        LackCode.FILE: "file {name} is missing on that server",
+        LackCode.DEVICE: "device {name} is missing on that server",
+        LackCode.FILE_SYSTEM: "that server's kernel does not support {name}",
+        LackCode.KERNEL_MODULE: "kernel module {name} is missing on that server",
+        LackCode.INTERFACE: "interface {name} is missing on that server",
+        LackCode.SUBNET: "no interface on that server has a subnet that contains {name}",
+        LackCode.PORT: "another program listens on {name} on that server",
+        LackCode.UNIT: "unit {name} is missing on that server",
+        LackCode.AGENT: "agent {name} is missing on that server",
+        LackCode.REFUSED: "{name} rejects its parameters on that server",
         LackCode.OTHER: "{name}",
     }
 )
@@ -40,7 +40,7 @@ _NOT_TO_HAVE = (LackCode.SUBNET, LackCode.PORT, LackCode.REFUSED, LackCode.OTHER
 
 @dataclass(frozen=True, slots=True)
 class Unready:
-    """A group that could not start on a server now."""
+    """A group, and the missing prerequisites that would prevent its start on one server."""
 
     group: str
     server: str
@@ -108,7 +108,7 @@ def _is_current(records: StoredRecords, server: str) -> bool:
 
 
 def _text(lack: Lack, resource: str, records: StoredRecords) -> str:
-    sentence = _SENTENCES.get(lack.code, "{code} {name} is missing there")
+    sentence = _SENTENCES.get(lack.code, "{code} {name} is missing on that server")
     text = sentence.format(code=lack.code, name=lack.name)
     text += f": {lack.detail}" if lack.detail else ""
     holders = [
@@ -136,7 +136,7 @@ class Difference:
 
 
 def differences(records: StoredRecords) -> Iterator[Difference]:
-    """Yield what differs between the servers that may run the same resource."""
+    """Yield the facts, such as versions, that differ between the servers of a resource."""
     found: dict[tuple[str, tuple[tuple[str, tuple[str, ...]], ...]], list[str]] = {}
     said = reports(records)
     for resource in sorted({name for one in said.values() for name in one.facts}):

@@ -1,4 +1,4 @@
-"""Shows servers from stored records only. `clusterctl` and tests call it."""
+"""Builds the displayed state of each server, using only the records in the store."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -162,8 +162,8 @@ def server_view(
     now_wall: float = 0.0,
     fencing_levels: tuple[str, ...] = (),
 ) -> ServerView:
-    """Build the view of a server from what is known now. `now_wall` is only used for the ages of
-    self-tests."""
+    """Build the displayed state of a server from the current records. `now_wall` is only used
+    for the ages of self-tests."""
     session = records.sessions.get(server)
     status = records.server_status.get(server)
     fresh = status if session and status and status.boot_id == session.boot_id else None
@@ -213,19 +213,23 @@ def _state(
     if fence is not None and fence.proves_off and not _seen_after(server, fence, records):
         return FENCED, (f"{fence.outcome} by {fence.executor}",)
     owned = records.groups_on.get(server, [])
-    reasons = [f"no session and not proven off; still owns {', '.join(owned)}"] if owned else []
+    reasons = (
+        [f"has no store session and is not confirmed powered off; still owns {', '.join(owned)}"]
+        if owned
+        else []
+    )
     if fence is not None and not fence.proves_off and not _seen_after(server, fence, records):
         reasons.append(
             f"last fence {fence.outcome}" + (f": {fence.detail}" if fence.detail else "")
         )
     if heard_by:
-        text = f"no session, but its heartbeats still arrive at {', '.join(heard_by)}"
+        text = f"has no store session, but its heartbeats still arrive at {', '.join(heard_by)}"
         return SUSPECT, (text, *reasons)
     if owned:
         return UNKNOWN, tuple(reasons)
     if server not in records.server_status:
         return UNKNOWN, ("this server has never reported", *reasons)
-    return OFFLINE, ("no session: its agent is stopped or the server is down", *reasons)
+    return OFFLINE, ("has no store session: its agent is stopped or the server is down", *reasons)
 
 
 def _seen_after(server: str, fence: FenceRecord, records: StoredRecords) -> bool:

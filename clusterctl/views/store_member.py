@@ -1,4 +1,4 @@
-"""Tells what `cluster refresh` would change for a member of the store. Pure; used by `doctor`."""
+"""Lists the outdated etcd settings that `cluster refresh` would change, for `doctor`."""
 
 from reconciler.decide.records.member_facts import MemberFacts
 from specs.cluster import Timing
@@ -9,13 +9,13 @@ def outdated(member: MemberFacts, timing: Timing | None) -> list[str]:
     reasons = []
     timers = member.heartbeat_ms, member.election_ms
     if timing is not None and timers != (timing.etcd_heartbeat_ms, timing.etcd_election_ms):
-        reasons.append(f"its timers are not those of profile {timing.profile}")
+        reasons.append(f"etcd's timers do not match the timing profile {timing.profile}")
     if not set(member.addresses) <= set(member.peer_addresses):
-        reasons.append("it uses only one network")
+        reasons.append("etcd uses only one network")
     if not member.members_only:
-        reasons.append("its peer port accepts client certificates")
+        reasons.append("etcd's peer port accepts client certificates")
     if not member.bounds_memory:
-        reasons.append("its memory use is not limited")
+        reasons.append("etcd's memory use is not limited")
     if member.restart_due:
-        reasons.append("it needs a restart")
+        reasons.append("etcd needs a restart")
     return reasons

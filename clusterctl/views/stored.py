@@ -104,7 +104,7 @@ class StoredRecords:
     unreadable: tuple[str, ...] = ()
 
     def pending_operations(self, *targets: str) -> tuple[Operation, ...]:
-        """Return open operations on one of these targets, oldest first."""
+        """Return the unfinished operations on these targets, oldest first."""
         keys = {key for target in targets for key in self._pending.get(target, ())}
         return tuple(self.operations[key] for key in sorted(keys))
 
@@ -119,12 +119,12 @@ class StoredRecords:
 
     @cached_property
     def groups_on(self) -> Mapping[str, list[str]]:
-        """The groups of each owner, sorted."""
+        """Map each server to the sorted names of the groups that it owns."""
         return _index((one.owner, name) for name, one in sorted(self.groups.items()) if one.owner)
 
     @cached_property
     def servers_of_monitor(self) -> Mapping[str, list[str]]:
-        """The servers that report on each monitor, sorted."""
+        """Map each monitor to the sorted names of the servers that report its status."""
         return _index((monitor, server) for server, monitor in sorted(self.monitor_status))
 
     @cached_property
@@ -194,7 +194,7 @@ class _Reader:
             return None
 
     def named(self, area: str, model: type[_R]) -> dict[str, _R]:
-        """Read run/<area>/<name>."""
+        """Return the records stored as run/<area>/<name>, keyed by name."""
         found, folder = {}, ("run", *area.split("/"))
         for path in self._items:
             if path[:-1] == folder:
@@ -204,7 +204,7 @@ class _Reader:
         return found
 
     def of_server(self, what: str, model: type[_R]) -> dict[str, _R]:
-        """Read status/<server>/<what>."""
+        """Return the records stored as status/<server>/<what>, keyed by server."""
         found = {}
         for path in self._items:
             if len(path) == 3 and path[0] == "status" and path[2] == what:
@@ -214,7 +214,7 @@ class _Reader:
         return found
 
     def status_of(self, area: str, model: type[_R]) -> dict[tuple[str, str], _R]:
-        """Read status/<server>/<area>/<name>."""
+        """Return the records stored as status/<server>/<area>/<name>, by (server, name)."""
         found = {}
         for path in self._items:
             if len(path) == 4 and path[0] == "status" and path[2] == area:

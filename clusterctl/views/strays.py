@@ -19,7 +19,11 @@ def _strays(records: StoredRecords) -> Iterator[tuple[str, FoundStray, str]]:
     for report in _reports(records):
         for name, stray in sorted(report.found.items()):
             verb = "runs" if stray.certain else "may be running"
-            yield name, stray, f"{verb} on {report.server} outside the cluster ({stray.detail})"
+            yield (
+                name,
+                stray,
+                f"{verb} on {report.server} outside the cluster's control ({stray.detail})",
+            )
 
 
 def stray_notes(records: StoredRecords) -> Iterator[tuple[bool, str, str, str]]:
@@ -31,17 +35,17 @@ def stray_notes(records: StoredRecords) -> Iterator[tuple[bool, str, str, str]]:
     for (server, group), status in sorted(records.group_status.items()):
         owned = records.groups.get(group)
         if status.stray_hold and owned and (owned.owner, owned.epoch) == (server, status.epoch):
-            step = f"make sure that it does not run there, then: clusterctl clear group/{group}"
+            step = f"make sure that no instance runs there, then: clusterctl clear group/{group}"
             yield True, f"group/{group}", f"is not started: {status.stray_hold}", step
     for report in _reports(records):
         for name, error in sorted(report.failed.items()):
             text = f"{report.server} cannot check for a stray instance: {error}"
-            yield False, f"resource/{name}", text, "make its check work on standby servers, too"
+            yield False, f"resource/{name}", text, "fix its status check on standby servers"
     for name, stray, text in _strays(records):
         failure = f", and cannot be stopped: {stray.error}" if stray.error else ""
-        step = "stop it on that server"
+        step = "stop the stray instance on that server"
         if not stray.certain:
-            step = "stop it if it runs there; a status check must describe only its own server"
+            step = "stop it if it runs there; a status check must report only on its own server"
         is_second = _is_second(records, name, stray)
         yield bool(failure) or is_second, f"resource/{name}", text + failure, step
 
@@ -60,12 +64,12 @@ def _is_second(records: StoredRecords, name: str, stray: FoundStray) -> bool:
 
 
 def not_checking(records: StoredRecords, servers: Iterable[str]) -> list[str]:
-    """Return the servers whose agent is down, or too old to look for strays."""
+    """Return the servers whose agent is down, or too old to check for stray instances."""
     return sorted(set(servers) - {report.server for report in _reports(records)})
 
 
 def unchecked(records: StoredRecords, pause_revision: int) -> list[str]:
-    """Return the servers that have not checked for strays since the pause at this revision."""
+    """Return the servers that have not checked for stray instances since this store revision."""
     return [one.server for one in _reports(records) if one.pause_revision < pause_revision]
 
 
@@ -76,7 +80,9 @@ def after_resume(records: StoredRecords, paused: Snapshot, resumed: Snapshot) ->
             known = resumed.specs.resources.get(name)
             group = known.spec.group if known else ""
             if group and pause_of_group(paused, group) and not pause_of_group(resumed, group):
-                yield f"group/{group}: unknown whether {name} runs on {report.server}: {error}"
+                yield (
+                    f"group/{group}: it is unknown whether {name} runs on {report.server}: {error}"
+                )
     for name, stray, text in _strays(records):
         group = stray.group
         if pause_of_group(paused, group) and not pause_of_group(resumed, group):

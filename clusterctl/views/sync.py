@@ -33,7 +33,7 @@ def headline(status: SyncStatus) -> str:
 
 
 def state_lines(status: SyncStatus) -> list[str]:
-    """Return what the syncer found, what the files would change, and what to do."""
+    """Return the lines of `sync status`: problems, unapplied changes and the suggested command."""
     lines = [headline(status), *(f"  {text}" for text in status.problems)]
     if status.differences:
         lines.append("not applied:")
@@ -47,7 +47,7 @@ def exemption_words(one: Exemption) -> str:
 
 
 def sync_warnings(records: StoredRecords, wall: float) -> Iterator[tuple[str, str, str]]:
-    """Yield (subject, text, next command) for `status`."""
+    """Yield the sync warnings for `status`, each as (subject, text, suggested command)."""
     status = records.sync_status
     if status is not None:
         late = status.state is SyncState.WAITING and wall - status.since_wall > WAITING_IS_USUAL_S
@@ -75,7 +75,7 @@ def circumstances(records: StoredRecords, wall: float) -> Iterator[tuple[str, st
     if status is None:
         return
     if not records.syncers and not status.once:
-        yield "sync", f"no syncer runs: changes in {status.origin} are not applied", START
+        yield "sync", f"no syncer is running: changes in {status.origin} are not applied", START
     if (leader := records.syncers.get(status.syncer)) is None:
         return
     for other in records.syncers.values():

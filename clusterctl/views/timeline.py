@@ -19,27 +19,27 @@ MAX_STEPS = 24
 
 _TEXTS: Mapping[str, str] = {
     "server_suspected": "{server} misses heartbeats",
-    "server_silent": "{server} is silent on all heartbeat paths",
-    "server_challenged": "{server} is challenged through the store to prove that it is alive",
+    "server_silent": "no heartbeats arrive from {server} on any path",
+    "server_challenged": "{server} is sent a liveness challenge through the store",
     "fence_requested": "{executor} is asked to power off {server}: {why} (attempt {attempt})",
     "fence_executed": "{server}: {outcome}: {detail}",
     "fence_confirmed": "{server} is proven off",
     "fence_failed": "{server} could not be proven off: {detail}",
     "fence_confirmed_by_person": "{who} confirmed that {server} is off",
-    "server_powered_on": "{server} is switched on again",
-    "server_held": "the agent of {server} is on hold: {why}",
-    "server_hold_ended": "the hold of {server} has ended: {reason}",
+    "server_powered_on": "{server} is powered on again",
+    "server_held": "the agent of {server} may be stopped for maintenance (agent hold): {why}",
+    "server_hold_ended": "the agent hold on {server} has ended: {reason}",
     "group_granted": "group {group} is given to {server} at epoch {epoch}: {reason}",
     "group_online": "group {group} is fully online",
     "group_failed": "group {group} failed on this server: {reason}",
     "group_stopped": "group {group} is fully stopped: {reason}",
-    "group_released": "epoch {epoch} is released: {reason}",
+    "group_released": "the owner has released the group (epoch {epoch}): {reason}",
     "group_release_requested": "{server} is asked to stop the group: {reason}",
     "failover_asked": "an operator is asked whether the group may fail over to {server}",
     "group_parked": "the group stays without an owner: {reason}",
     "group_judged": "{phase}",
     "group_stop_failed": "the group cannot be stopped: {reason}",
-    "activation_waits": "the start waits: {reason}",
+    "activation_waits": "the start of the group is delayed: {reason}",
     "resource_started": "{resource} has started",
     "resource_stopped": "{resource} has stopped",
     "resource_start_failed": "{resource} failed to start: {reason}",
@@ -51,8 +51,8 @@ _TEXTS: Mapping[str, str] = {
     "monitor_suspected": "a probe of monitor {monitor} failed: {reason}",
     "monitor_faulted": "monitor {monitor} is faulty: {reason}",
     "monitor_recovered": "monitor {monitor} is healthy again",
-    "monitor_parked": "monitor {monitor} is parked after final action {action}",
-    "recovery_waits": "the recovery of monitor {monitor} waits: {reason}",
+    "monitor_parked": "monitor {monitor} has given up recovery after its final action, {action}",
+    "recovery_waits": "the recovery of monitor {monitor} is delayed: {reason}",
     "operation_started": "{who} requested {kind} {target}",
     "operation_finished": "{kind} {target} is done: {result}",
     "operation_failed": "{kind} {target} failed: {result}",
@@ -142,7 +142,7 @@ def chain_of_group(
 
 
 def _is_over(earlier: Sequence[EventRecord], event: EventRecord) -> bool:
-    """Return whether the earlier events belong to an unrelated, successful restart."""
+    """Return whether the earlier events belong to a finished restart, and so are irrelevant."""
     ends = ("resource_started", "resource_drift_ended", "monitor_recovered")
     if not earlier or earlier[-1].name not in ends:
         return False

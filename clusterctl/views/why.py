@@ -130,7 +130,7 @@ def _decided(ownership: Ownership | None) -> str:
         return f"no server owns the group; the last epoch was {ownership.epoch}"
     text = f"given to {ownership.owner} at epoch {ownership.epoch}"
     if ownership.releasing:
-        return f"{text}, then asked to release it"
+        return f"{text}, and later asked to release it"
     previous = ownership.previous_owner
     return f"{text}, from {previous}" if previous and previous != ownership.owner else text
 
@@ -143,7 +143,7 @@ def _proof(name: str, ownership: Ownership | None, records: StoredRecords) -> st
     previous = ownership.previous_owner or ""
     fence, release = records.fences.get(previous), records.releases.get(name)
     if ownership.proof is Proof.NEVER_OWNED:
-        return "never owned before"
+        return "the group had no previous owner"
     if ownership.proof is Proof.RELEASED:
         known = release is not None and release.epoch == ownership.epoch - 1
         return f"released by {previous}" + (f": {release.cause}" if release and known else "")
@@ -164,7 +164,7 @@ def _failures(view: GroupView) -> dict[str, str]:
 def explain_resource(
     name: str, group: str, records: StoredRecords, events: Sequence[EventRecord]
 ) -> Explanation:
-    """Explain a resource by its group and its own events."""
+    """Explain a resource's state from the state of its group and from its own events."""
     view = group_view(group, records, [(name, "")])
     resource = next((one for one in view.resources if one.name == name), None)
     of_group = explain_group(group, records, events)
@@ -241,7 +241,7 @@ def explain_monitor(
         decided_by=last.server if last and stepped else "",
         steps=chain_of_monitor(name, events),
         more={
-            status.server: f"{status.restarts} restarts, {status.failovers} failovers taken"
+            status.server: f"{status.restarts} restarts and {status.failovers} failovers so far"
             for status in view.servers
             if status.restarts or status.failovers
         },

@@ -49,7 +49,7 @@ def paused_ref(text: str) -> Ref | None:
 
 
 async def store_pause(connection: Connection, asked: Pause, patience_s: float) -> None:
-    """Store the pause. Refuse during a move, because the group would stay down."""
+    """Enter maintenance mode. Refuse while a group moves, because the group would stay down."""
     cluster, target = await read_cluster_state(connection), asked.target
     require_new_agents(cluster.records, "a pause")
     owned = cluster.records.groups.get(target.removeprefix("group/"))
@@ -103,7 +103,7 @@ async def confirmed_pause(connection: Connection, target: str, timeout_s: float)
         text = "interrupted; the pause is in force"
         raise Failure(text, ExitCode.INTERRUPTED, "clusterctl status") from None
     if pause_name(target) not in cluster.records.pauses:
-        raise Failure("the pause has ended already", ExitCode.CONFLICT, "clusterctl events")
+        raise Failure("the pause has already ended", ExitCode.CONFLICT, "clusterctl events")
     if late := unconfirmed(cluster.records, target):
         text = f"the pause is in force, but {', '.join(late)} may still finish running actions"
         raise Failure(text, ExitCode.TIMEOUT, "clusterctl status")
@@ -135,7 +135,7 @@ async def plan_resume(
     records = cluster.records
     others = [pause for key, pause in sorted(records.pauses.items()) if key != name]
     if connection.keys.pause(name) in records.unreadable:
-        return Pause(target=target), ["unknown: the pause cannot be read"], others
+        return Pause(target=target), ["effects unknown: the pause is unreadable"], others
     if (pause := records.pauses.get(name)) is None:
         if (ref := paused_ref(target)) is not None:
             await require(connection, ref)
@@ -145,13 +145,15 @@ async def plan_resume(
     records = cluster.records
     specs = earlier = effective(types, cluster.stored)
     late = unconfirmed(records, target)
-    unknown = [f"server/{server}: unknown, because its agent does not answer" for server in late]
-    unknown += [f"server/{server}: has not finished its check for strays" for server in slow]
+    unknown = [f"server/{server}: state unknown, as its agent does not answer" for server in late]
+    unknown += [
+        f"server/{server}: has not finished its check for stray instances" for server in slow
+    ]
     try:
         if pause.revision != cluster.revision:
             earlier = effective(types, await connection.repository.read(pause.revision))
     except UnknownRevision:
-        unknown += [f"resources that have changed since revision {pause.revision} restart"]
+        unknown += [f"resources that have changed since revision {pause.revision} will restart"]
     paused = await snapshot_of(connection, specs, records)
     resumed = replace(paused, pauses={k: one for k, one in paused.pauses.items() if k != name})
     strays = after_resume(records, paused, resumed)
@@ -161,7 +163,7 @@ async def plan_resume(
 async def _checked_for_strays(
     connection: Connection, cluster: ClusterState, target: str
 ) -> tuple[ClusterState, list[str]]:
-    """Wait until the servers have checked for stray instances after confirming the pause again.
+    """Wait until the servers have checked for resources running outside the cluster's control.
 
     Return the cluster state, and the servers that did not finish the check in time.
     """

@@ -71,7 +71,7 @@ class Order:
 async def plan_procedure(
     connection: Connection, types: TypeCatalogue, order: Order
 ) -> tuple[Procedure, list[str]]:
-    """Return the procedure for an order, and its steps. Raises `Failure` if it is unsafe now."""
+    """Plan the requested procedure and list its steps. Raises `Failure` if it is unsafe now."""
     for server in order.servers:
         await require(connection, Ref("Server", server))
     cluster = await read_cluster_state(connection)
@@ -96,7 +96,7 @@ async def plan_procedure(
 async def store_procedure(
     connection: Connection, procedure: Procedure, command: tuple[str, ...] = ()
 ) -> None:
-    """Begin a planned procedure, unless another one is open."""
+    """Start a planned update, reboot or shutdown, unless another one is unfinished."""
 
     def unless_busy(old: Procedure | None) -> Procedure:
         _require_free(old)
@@ -122,9 +122,9 @@ async def amend_procedure(
 
 
 def require_open(found: Procedure | None, kinds: tuple[ProcedureKind, ...]) -> Procedure:
-    """Return the procedure. Raises `Failure` (5) unless it is open and of one of these kinds."""
+    """Return the procedure. Raises `Failure` (5) unless it is unfinished and of one of `kinds`."""
     if found is None or not found.is_open or found.kind not in kinds:
-        text = f"no {' or '.join(kinds)} is under way"
+        text = f"no {' or '.join(kinds)} is in progress"
         raise Failure(text, ExitCode.REFUSED, "clusterctl status")
     return found
 
@@ -153,7 +153,7 @@ def _plan_of_turns(snapshot: Snapshot, procedure: Procedure) -> Iterator[str]:
 
     Raises `Failure` (5) if the cluster could not run without one of the servers now.
     """
-    work = ["runs the command"] if procedure.kind is ProcedureKind.UPDATE else []
+    work = ["runs the update command"] if procedure.kind is ProcedureKind.UPDATE else []
     work += ["reboots"] if procedure.reboot else []
     while (server := next_server(snapshot, procedure)) is not None:
         _require_none(doubts_before(snapshot, procedure, server))
@@ -167,7 +167,7 @@ def _plan_of_turns(snapshot: Snapshot, procedure: Procedure) -> Iterator[str]:
         yield f"{server} {', '.join([*steps, *(work or ['powers off'])])}"
         procedure = procedure.model_copy(update={"done": (*procedure.done, server)})
     if procedure.move_back:
-        yield "the groups move back"
+        yield "the groups move back to their original servers"
 
 
 def _plan_of_shutdown(snapshot: Snapshot, procedure: Procedure) -> Iterator[str]:

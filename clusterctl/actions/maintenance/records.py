@@ -1,4 +1,4 @@
-"""Reads, changes and watches the records of maintenance."""
+"""Reads, changes and watches the store records of pauses, updates, reboots and shutdowns."""
 
 import asyncio
 import secrets
@@ -67,7 +67,7 @@ async def change(
         transaction = Transaction(compares, (Put(key, new.to_bytes()), *more), guard=key)
         if (await connection.store.commit(transaction, timeout_s=timeout_s)).succeeded:
             return new
-    raise Failure(f"conflict: others keep changing {key}", ExitCode.CONFLICT, "try again")
+    raise Failure(f"conflict: {key} keeps changing", ExitCode.CONFLICT, "try again")
 
 
 def tell_outage(_reason: str) -> None:
@@ -91,7 +91,7 @@ async def until(
 
 
 def effective(types: "TypeCatalogue", stored: StoredSet) -> Specs:
-    """Return the specs as the agents use them."""
+    """Parse the stored specs into the form that the agents' decision rules use."""
     specs = specs_of(parse_kinds(stored, KINDS, types), stored.revision)
     if specs is None:
         raise Failure("no specs have been applied yet", ExitCode.REFUSED, "clusterctl apply --help")

@@ -20,13 +20,13 @@ from clusterctl.views.server import ServerView
 from reconciler.decide.records import OperationKind
 
 _SERVER = click.option(
-    "--server", type=SERVER, metavar="NAME", help="Server of the agent (default: this server)."
+    "--server", type=SERVER, metavar="NAME", help="Name of the server (default: this server)."
 )
 
 
 @click.group()
 def command() -> None:
-    """Show the agents, or put one on hold for maintenance."""
+    """Show the agents, or allow one to be stopped for maintenance."""
 
 
 def _named(server: str | None) -> Ref:
@@ -41,13 +41,13 @@ def _named(server: str | None) -> Ref:
     type=SECONDS,
     required=True,
     metavar="DURATION",
-    help="Duration of the hold, such as 10m; at most 4h.",
+    help="How long the agent may stay stopped, such as 10m; at most 4h.",
 )
 @_SERVER
 @operation_options
 @click.pass_obj
 def hold(cli: CliContext, for_s: float, server: str | None, options: OperationOptions) -> ExitCode:
-    """Allow a server's agent to stay stopped beyond the dead-man deadline.
+    """Put an agent on hold: allow it to stay stopped without triggering the dead-man timer.
 
     If the server is cut off during the hold, it keeps only the groups that no other server can take
     over. Even a short network outage freezes its other groups until the agent is back. The server
@@ -62,7 +62,7 @@ def hold(cli: CliContext, for_s: float, server: str | None, options: OperationOp
 @operation_options
 @click.pass_obj
 def release(cli: CliContext, server: str | None, options: OperationOptions) -> ExitCode:
-    """End a hold early."""
+    """End `agent hold` early, so that the dead-man timer protects the server again."""
     return operate(cli, OperationKind.RELEASE_HOLD, _named(server), options)
 
 
@@ -71,7 +71,7 @@ def release(cli: CliContext, server: str | None, options: OperationOptions) -> E
 @output_option("text", "json")
 @click.pass_obj
 def status(cli: CliContext, server: str | None, output: str) -> ExitCode:
-    """Show the connection state, version and hold of each agent."""
+    """Show each agent's connection state and version, and any `agent hold` in effect."""
 
     async def work() -> ClusterState:
         async with connected(cli) as connection:

@@ -17,7 +17,7 @@ _HEADERS = ("TIME", "KIND", "WHO", "FROM", "ON", "ACTION", "TARGET", "DETAIL")
 
 
 @click.command(cls=ClusterCommand)
-@click.option("--user", default="", metavar="NAME", help="Show only this user, or token:NAME.")
+@click.option("--user", default="", metavar="NAME", help="Filter by this user, or token:NAME.")
 @click.option(
     "--since",
     type=SECONDS,

@@ -43,7 +43,7 @@ def save(cli: CliContext, file: Path, with_secrets: bool, output: str) -> ExitCo
     """
     saved = asyncio.run(_save(cli, file, with_secrets=with_secrets))
     manifest = saved.manifest
-    text = f"{file}: {manifest.keys} keys of cluster {manifest.cluster}, {_holds(manifest)}"
+    text = f"{file}: saved {manifest.keys} keys of cluster {manifest.cluster}, {_holds(manifest)}"
     _report(output, saved, [text, omitted_text(saved.omitted)])
     return ExitCode.DONE
 
@@ -100,13 +100,19 @@ def _report(
     "--address",
     "addresses",
     multiple=True,
-    help="Address of this server, starting with the store's network (default: as in the backup).",
+    help=(
+        "Address of this server; repeat it for each network, the store's network first (default: "
+        "as in the backup)."
+    ),
 )
 @click.option(
     "--without",
     multiple=True,
     metavar="KIND/NAME",
-    help="Omit an item that was revoked or ended after the backup, such as token/ci or drain/n2.",
+    help=(
+        "Do not restore this item, which was revoked or ended after the backup, such as token/ci "
+        "or drain/n2."
+    ),
 )
 @timeout_option("wait_s", 60.0, "Timeout for etcd to start", "--wait")
 @output_option("text", "json")
@@ -133,7 +139,7 @@ def restore(
     data = {"server": name, "keys": count, "endpoint": todo.endpoint, "next": NEXT}
     data |= {"omitted": todo.backup.omitted, "ifServersLeft": rotate, **revival_json(todo.revival)}
     lines = [
-        f"{count} keys are in a new store on {name}; no agent acts on it yet",
+        f"{count} keys were restored into a new store on {name}; the agents do not use it yet",
         *revival_lines(todo.revival),
         omitted_text(todo.backup.omitted),
     ]

@@ -50,7 +50,7 @@ def status(cli: CliContext, output: str) -> ExitCode:
         ]
         click.echo("\n".join(table(heads, cells)))
         if problem:
-            click.echo(f"the other servers are not shown: {problem}", err=True)
+            click.echo(f"other servers' certificates are not shown: {problem}", err=True)
     bad = [r for r in rows if r["state"] == "expired"]
     if bad:
         where = ", ".join(sorted({r["server"] for r in bad}))
@@ -86,9 +86,9 @@ def _server(layout: Any) -> str:
 
 
 async def _others(cli: CliContext, own: str, now: datetime) -> tuple[list[dict[str, Any]], str]:
-    """Return the certificate rows that the other servers have published, and an error text.
+    """Return table rows for the certificates of the other servers, and an error message.
 
-    The error text explains why the rows could not be read.
+    The message is empty unless the rows could not be read.
     """
     from clusterctl.bootstrap.renewal import WARN_DAYS
     from clusterctl.client.failure import explained
@@ -113,7 +113,7 @@ async def _others(cli: CliContext, own: str, now: datetime) -> tuple[list[dict[s
 
 @command.command(cls=ClusterCommand)
 @click.option(
-    "--timeout", "timeout_s", type=SECONDS, default="60s", help="Timeout for the response."
+    "--timeout", "timeout_s", type=SECONDS, default="60s", help="Time to wait for the renewal."
 )
 @output_option("text", "json")
 def renew(timeout_s: float, output: str) -> ExitCode:

@@ -31,7 +31,7 @@ from specs.rules.partial import check_partial, references, unchecked
     "--against",
     multiple=True,
     type=click.Path(readable=False),
-    help="Specs that are already in the cluster, as saved by `get all -o yaml`.",
+    help="Also check against the cluster's specs in this file, as saved by `get all -o yaml`.",
 )
 @click.option("--strict", is_flag=True, help="Exit 1 if there are warnings.")
 @output_option("text", "json")
@@ -69,7 +69,7 @@ def command(
         click.echo(json.dumps(shown, indent=2))
     else:
         if skipped:
-            advice = "add --against FILE, saved by: clusterctl get all -o yaml"
+            advice = "add --against FILE, with the output of: clusterctl get all -o yaml"
             click.echo(f"not checked: {', '.join(skipped)}; {advice}", err=True)
         counts = {"object": len(given.objects), "error": len(errors), "warning": len(warnings)}
         click.echo(", ".join(_counted(n, w) for w, n in counts.items() if n or w == "error"))

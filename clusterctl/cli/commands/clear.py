@@ -20,8 +20,8 @@ def command(cli: CliContext, target: str, options: OperationOptions) -> ExitCode
     The group may then start again on the servers where it failed. A server's final actions, such as
     reboots, count towards its reboot limit.
 
-    This also lets a group start that `status` shows as held because an instance may be running
-    outside the cluster's control.
+    Clearing also unblocks a group whose start waits because an instance may be running outside the
+    cluster's control.
     """
     ref = object_of(cli, target, ("Group", "Server"))
     return act(cli, "clear", ref, options)

@@ -26,7 +26,7 @@ from clusterctl.client.failure import Failure
 R = TypeVar("R")
 
 START = (
-    "started by a supervisor on this server: python -m clusterctl.bootstrap.launcher etcd "
+    "which your supervisor must start with: python -m clusterctl.bootstrap.launcher etcd "
     "--config-file /etc/clusterctl/etcd.yaml; reconciler; python -m clusterctl.bootstrap.enrolment"
 )
 TOKEN_LIMIT = 16 * 1024
@@ -48,7 +48,7 @@ def command() -> None:
     help="Address of this server; repeat it for each network.",
 )
 @click.option("--private", required=True, help="Network for the store's traffic, in CIDR notation.")
-@click.option("--public", default=None, help="Network of the clients, in CIDR notation.")
+@click.option("--public", default=None, help="Network that the clients use, in CIDR notation.")
 @click.option(
     "--profile",
     type=click.Choice(["default", "fast-lan", "no-realtime", "virtual", "wan"]),
@@ -164,7 +164,7 @@ def token(ttl_s: float, server: str | None, replace: bool, admin: bool, output: 
 
         rotate = departed.rotate_command(tokens.decode(made).cluster)
         click.echo(departed.still_valid(server or "SERVER"), err=True)
-        click.echo(f"after the join: {rotate}", err=True)
+        click.echo(f"after the server has joined, replace the keys: {rotate}", err=True)
     _report(output, {"token": made, "validFor": ttl_s}, made)
 
 
@@ -215,11 +215,11 @@ async def _token(layout: Any, request: _TokenRequest) -> str:
     multiple=True,
     help="Address of this server; repeat it for each network, starting with the store's network.",
 )
-@timeout_option("wait_s", 60.0, "Timeout for becoming a voting member", "--wait")
+@timeout_option("wait_s", 60.0, "Time to wait until etcd is a voting member", "--wait")
 @click.option(
     "--discard-store",
     is_flag=True,
-    help="Move the data of a lost store aside in order to join its replacement.",
+    help="Move this server's old etcd data aside, in order to join a restored store.",
 )
 @output_option("text", "json")
 @explained
@@ -275,7 +275,7 @@ def join(
             "storeMember": member,
             "changed": changed,
         },
-        f"{server} has joined" + (", its etcd is a voting member" if voting else ""),
+        f"{server} has joined" + (", and its etcd is a voting member" if voting else ""),
     )
 
 
@@ -352,8 +352,8 @@ def refresh(allow_outage: bool, output: str) -> None:
     for problem in keys.problems:
         click.echo(problem, err=True)
     new_key = keys.heartbeat_key
-    text = "the list has changed" if changed else "the list is unchanged"
-    text += "; the heartbeat keys are new" if new_key else ""
+    text = "the member list has changed" if changed else "the member list is unchanged"
+    text += "; new heartbeat keys were installed" if new_key else ""
     text += "; this server has the CA key" if keys.ca_key else ""
     member = _run(member_restart.roll(layout, allow_outage=allow_outage))
     if member.state == "postponed":
@@ -413,7 +413,7 @@ def rotate_key(lost: bool, output: str) -> None:
 @click.option(
     "--yes-i-mean", "said", metavar="CLUSTER", help="Confirm by repeating the cluster's name."
 )
-@timeout_option("wait_s", 60.0, "Timeout for the other servers", "--wait")
+@timeout_option("wait_s", 60.0, "Time to wait for the other servers", "--wait")
 @output_option("text", "json")
 @explained
 def rotate_ca(said: str | None, wait_s: float, output: str) -> None:
@@ -446,19 +446,19 @@ def _wait_for_vote(layout: Any, identity: Any, wait_s: float, *, installed: bool
     endpoints = load_config(layout.agent_config).endpoints[1:]
     url = peer_url(identity.addresses[0], read_facts(layout.cluster_facts))
     if not _run(joining.wait_for_vote(layout, endpoints, url, wait_s)):
-        look = "see why with `journalctl -u clusterctl-etcd`"
+        look = "find the cause with `journalctl -u clusterctl-etcd`"
         start = f"start etcd with `{START_ETCD}`"
         raise Failure(
             f"{identity.server} is enrolled, but its etcd is not a voting member after "
             f"{wait_s:.0f} s",
             ExitCode.TIMEOUT,
-            f"{look if installed else start}, then repeat this",
+            f"{look if installed else start}, then repeat this command",
         )
 
 
 def _say_waiting(configuration: Any, installed: bool) -> None:
-    who = "its units are started" if installed else START
-    click.echo(f"{configuration} is written; waiting for etcd, {who}", err=True)
+    who = "whose systemd units were started" if installed else START
+    click.echo(f"{configuration} was written; waiting for etcd, {who}", err=True)
 
 
 def _run(work: Coroutine[Any, Any, R]) -> R:

@@ -23,7 +23,7 @@ def command(ctx: click.Context, shell: str) -> ExitCode:
     """
     made = get_completion_class(shell)
     if made is None:
-        raise click.UsageError(f"no completion for {shell}")
+        raise click.UsageError(f"completion is not available for the shell {shell}")
     root = ctx.find_root().command
     program = SECOND_NAME if Path(sys.argv[0]).name == SECOND_NAME else "clusterctl"
     click.echo(made(root, {}, program, "_CLUSTERCTL_COMPLETE").source())

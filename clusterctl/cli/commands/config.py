@@ -77,7 +77,7 @@ def history(cli: CliContext, resource: str, output: str) -> ExitCode:
         for line in table(("VERSION", "TIME", "BY", "CHANGES"), rows):
             click.echo(cli.style.plain(line))
         if pending:
-            click.echo(f"no server has written v{versions[0].number} to its files yet", err=True)
+            click.echo(f"no server has written version v{versions[0].number} to disk yet", err=True)
         return ExitCode.DONE
 
     return _with_archive(cli, resource, work)
@@ -127,7 +127,7 @@ def restore(
         old = _version(archive, resource, number)
         if dry_run:
             await _show(cli, archive, archive.head.versions[-1], old, secrets=show_secrets)
-            click.echo(f"would go back to v{number}")
+            click.echo(f"the files would go back to v{number}")
             return ExitCode.DONE
         new = await archive.choose(old, who(), connection.clock.wall())
         name, server = f"v{new.number} (as v{number})", await _running_on(connection, resource)
@@ -142,7 +142,7 @@ def restore(
         if archive.head.pending:
             message = f"{name} is stored, but {server} has not written it yet, and keeps trying"
             raise Failure(message, ExitCode.TIMEOUT, "clusterctl events")
-        click.echo(f"{name} is written on {server}; programs may need a reload to read it")
+        click.echo(f"{name} was written on {server}; programs may need a reload to read it")
         return ExitCode.DONE
 
     return _with_archive(cli, resource, work)
@@ -189,11 +189,11 @@ def forget(cli: CliContext, resource: str, said: str | None) -> ExitCode:
             message = f"{resource} still exists, so its stored versions are still needed"
             raise Failure(message, ExitCode.REFUSED, f"clusterctl delete resource/{resource}")
         await archive.forget()
-        click.echo(f"all versions of {resource} are removed")
+        click.echo(f"all versions of {resource} were removed")
         return ExitCode.DONE
 
     if asyncio.run(forget_damaged()):
-        click.echo(f"all versions of {resource} are removed")
+        click.echo(f"all versions of {resource} were removed")
         return ExitCode.DONE
     return _with_archive(cli, resource, work)
 
@@ -204,7 +204,7 @@ def forget(cli: CliContext, resource: str, said: str | None) -> ExitCode:
 )
 @click.pass_obj
 def reset_key(cli: CliContext, said: str | None) -> ExitCode:
-    """Start over after the encryption key for synchronised files was lost.
+    """Reset file synchronisation after its encryption key was lost.
 
     This deletes the stored versions that no server can decrypt. The files on the servers are kept.
     The server that runs a resource, or starts it next, then publishes its files as the first
@@ -216,7 +216,7 @@ def reset_key(cli: CliContext, said: str | None) -> ExitCode:
             return await reset_files_key(connection, confirmed=said == connection.keys.cluster)
 
     for resource in asyncio.run(work()):
-        click.echo(f"all versions of {resource} are removed")
+        click.echo(f"all versions of {resource} were removed")
     click.echo("next: clusterctl backup save FILE --with-secrets")
     return ExitCode.DONE
 
@@ -224,7 +224,7 @@ def reset_key(cli: CliContext, said: str | None) -> ExitCode:
 @command.command(cls=ClusterCommand)
 @click.pass_obj
 def allow(cli: CliContext) -> ExitCode:
-    """Allow servers that joined under version 0.1.0 to publish files.
+    """Allow servers that joined under version 0.1.0 to store config-sync files in etcd.
 
     Run this once after upgrading from 0.1.0.
     """
@@ -247,7 +247,7 @@ def allow(cli: CliContext) -> ExitCode:
                         )
                         continue
                     await admit_agent(admin, connection.keys, server.name)
-                    click.echo(f"{server.name} may publish files")
+                    click.echo(f"{server.name} may now publish synchronised files")
             finally:
                 await admin.close()
 
@@ -301,7 +301,7 @@ async def _running_on(connection: Connection, resource: str) -> str | None:
 def _version(archive: ConfigArchive, resource: str, number: int) -> Version:
     versions = {version.number: version for version in archive.head.versions}
     if number not in versions:
-        message = f"{resource} has no v{number}, only v{min(versions)} to v{max(versions)}"
+        message = f"{resource} has no version v{number}, only v{min(versions)} to v{max(versions)}"
         raise Failure(message, ExitCode.USAGE, f"clusterctl config history {resource}")
     return versions[number]
 
@@ -309,7 +309,7 @@ def _version(archive: ConfigArchive, resource: str, number: int) -> Version:
 async def _show(
     cli: CliContext, archive: ConfigArchive, old: Version | None, new: Version, *, secrets: bool
 ) -> bool:
-    """Print the differences, and return whether there are any."""
+    """Print the differences between two file versions, and return whether there are any."""
     before, after = await archive.manifest(old) if old else Manifest(), await archive.manifest(new)
     pairs = differences(before.entries, after.entries)
     contents = await archive.contents(entry.digest for pair in pairs for entry in pair if entry)

@@ -67,7 +67,7 @@ def command(
         click.echo("the console is stopped" if ran else "this machine is not serving a console")
         return ExitCode.DONE
     urls, code = ([], "") if local or port else asyncio.run(_of_listeners(cli, Role(role)))
-    remarks = [f"also served at {url}" for url in urls[1:]]
+    remarks = [f"the console is also served at {url}" for url in urls[1:]]
     if not urls:
         question = {"who": who(), "role": role, "port": port}
         if (answer := local_console.ask(cli.settings(), question, start=True)) is None:
@@ -80,7 +80,9 @@ def command(
         ]
     click.echo(f"{urls[0]}/login/link?code={code}")
     if not print_url:
-        click.echo(f"this link logs in once, as {role}, within {LINK_S / 60:.0f} minutes")
+        click.echo(
+            f"this link logs you in once, as {role}, and expires in {LINK_S / 60:.0f} minutes"
+        )
         for remark in remarks:
             click.echo(remark)
     return ExitCode.DONE

@@ -29,9 +29,9 @@ from clusterctl.client.objects import Ref
     "-y",
     "--yes",
     is_flag=True,
-    help="Confirm that a service stays down, or that more than half of all objects are deleted.",
+    help="Delete even if a service then stays down, or more than half of all objects are deleted.",
 )
-@reason_option("message", "Reason, recorded with the revision.")
+@reason_option("message", "Reason for the change; it is recorded with the revision.")
 @click.pass_obj
 def command(
     cli: CliContext,

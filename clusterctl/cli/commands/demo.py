@@ -117,7 +117,7 @@ def _shown(cli: CliContext, lab: Lab) -> CliContext:
 
 async def _tell(shown: CliContext, lab: Lab) -> None:
     async with Client(lab) as client:
-        click.echo("\nA client asks http://10.77.2.100:8080/ every 5 ms.")
+        click.echo("\nA client requests http://10.77.2.100:8080/ every 5 ms.")
         stall = await _stall(shown, lab, client)
         power_loss = await _power_loss(shown, lab, client)
         crash, began, victim = await _crash(shown, lab, client)
@@ -132,14 +132,14 @@ async def _stall(cli: CliContext, lab: Lab, client: Client) -> Outage:
         await asyncio.to_thread(lab.stall, owner, STALL_S)
         await client.until(
             lambda: any(one.ms >= STALL_S * 900 for one in client.outages[seen:]),
-            "the client was not answered again",
+            "the service did not answer the client again",
             STEP_S,
         )
         await asyncio.to_thread(lab.wait_servers, 3)
     outage = max(client.outages[seen:], key=lambda one: one.ms)
     if outage.after != owner:
-        raise Failure(f"{owner} did not survive its stall", ExitCode.FAILED)
-    click.echo(f"  {owner} goes on: a stall within stallTolerance restarts nothing")
+        raise Failure(f"{owner} lost its group while it was stalled", ExitCode.FAILED)
+    click.echo(f"  {owner} keeps the group: a stall within stallTolerance restarts nothing")
     return outage
 
 
@@ -150,7 +150,7 @@ async def _power_loss(cli: CliContext, lab: Lab, client: Client) -> Outage:
         await asyncio.to_thread(lab.lab, "power", victim, "off")
         outage = await client.next_outage(seen)
         await asyncio.to_thread(lab.wait_servers, 3)
-    click.echo(f"  {outage.after} answers {outage.ms:.0f} ms after {outage.before} fell silent")
+    click.echo(f"  {outage.after} answers {outage.ms:.0f} ms after {outage.before} last answered")
     return outage
 
 
@@ -163,7 +163,7 @@ async def _crash(cli: CliContext, lab: Lab, client: Client) -> tuple[Outage, flo
         await asyncio.to_thread(lab.lab, "crash", victim)
         outage = await client.next_outage(seen)
         await asyncio.to_thread(lab.wait_servers, 3)
-    click.echo(f"  {outage.after} answers {outage.ms:.0f} ms after {outage.before} fell silent")
+    click.echo(f"  {outage.after} answers {outage.ms:.0f} ms after {outage.before} last answered")
     return outage, began, victim
 
 
@@ -196,7 +196,7 @@ def _report(
         raise Failure("the failover was not preceded by a fence", ExitCode.FAILED)
     click.echo("\nWhat the client saw:")
     rows = (
-        (f"stall of {STALL_S:g} s, {stall.after} goes on", stall.ms / 1000),
+        (f"stall of {STALL_S:g} s, {stall.after} keeps the group", stall.ms / 1000),
         (f"power loss, {power_loss.before} -> {power_loss.after}", power_loss.ms / 1000),
         (f"server crash, {outage.before} -> {outage.after}, fenced first", outage.ms / 1000),
         (f"planned move, {move.before} -> {move.after}", move.ms / 1000),
@@ -208,7 +208,7 @@ def _take_down(lab: Lab) -> None:
     hear_no_more()
     if (lab.directory / "lab.json").exists():
         lab.lab("down")
-    click.echo("\nThe lab is gone.")
+    click.echo("\nThe lab was removed.")
 
 
 def _farewell(lab: Lab, data: bool) -> str:

@@ -78,7 +78,7 @@ def _lines(
         lines += [verbatim(f"  {line}") for line in cluster.text(ref).rstrip().splitlines()]
     waiting = cluster.records.pending_operations(ref.short)
     if waiting:
-        lines += ["", "Operations under way"]
+        lines += ["", "Operations in progress"]
         lines += [f"  {op.id} {op.kind} by {clean(op.who)}: {op.phase}" for op in waiting]
     if events:
         lines += ["", "Last events", *(f"  {event_line(event, cli.style)}" for event in events)]

@@ -28,7 +28,7 @@ _Shown = tuple[Sequence[ObjectChange], list[str], str]
 @click.command(cls=ClusterCommand)
 @path_options
 @click.option(
-    "--rev", metavar="A[..B]", help="Compare two revisions; B defaults to the current one."
+    "--rev", metavar="A[..B]", help="Compare revisions A and B; B defaults to the current one."
 )
 @click.option("--prune", is_flag=True, help="Show what apply --prune would remove.")
 @source_option
@@ -68,7 +68,7 @@ async def _of_files(cli: CliContext, paths: Sequence[str], request: Request) -> 
         click.echo(line, err=True)
     changes = plan.proposal.changes
     equal = len(request.given.objects) - sum(1 for one in changes if one.kind != "removed")
-    lines.append(f"{len(changes)} objects differ, {equal} equal")
+    lines.append(f"{len(changes)} objects differ, {equal} are equal")
     return changes, lines, "" if plan.refusal else apply_command(paths, request, plan.revision)
 
 

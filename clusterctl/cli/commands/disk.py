@@ -52,7 +52,7 @@ def prepare(cli: CliContext, device: str, said: str | None) -> ExitCode:
     with _opened(device, os.O_RDWR | os.O_EXCL) as descriptor:
         found = owner_of(_read(descriptor, 0, BLOCK))
         if found == cluster:
-            click.echo(f"{device} is a heartbeat disk of cluster {cluster} already")
+            click.echo(f"{device} is already a heartbeat disk of cluster {cluster}")
             return ExitCode.DONE
         if said != device and not (_is_empty(descriptor) and first_trace(device) is None):
             what = f"a heartbeat disk of cluster {found}" if found else "not empty"

@@ -50,7 +50,7 @@ async def _run(cli: CliContext) -> tuple[Check, ...]:
             read_cluster_state(connection, _KINDS, cli.types()), connection.store.members()
         )
         if cluster.specs is None:
-            raise ValueError("specs were asked for")
+            raise ValueError("the cluster state was read without its specs")
         exposed = await is_exposed(connection, cluster.specs)
         gone = await departed.read(connection.store, connection.keys)
         stalls = longest_stalls(await read_events(connection))

@@ -69,7 +69,7 @@ def _spec_lines(drift: SpecDrift | None, revision: str) -> Iterator[str]:
         return
     yield f"Spec drift ({revision} → {drift.files})"
     if drift.unknown:
-        yield f"  cannot be determined now: {drift.unknown}; next: clusterctl sync status"
+        yield f"  the drift cannot be determined now: {drift.unknown}; next: clusterctl sync status"
     elif not drift.differences:
         yield "  none"
     for difference in drift.differences:

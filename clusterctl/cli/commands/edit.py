@@ -105,7 +105,7 @@ class Draft:
         if code == -signal.SIGINT:
             raise Failure("interrupted; nothing was applied", ExitCode.INTERRUPTED)
         if code:
-            raise Failure(f"{editor[0]} ended with {code}; nothing was applied", ExitCode.FAILED)
+            raise Failure(f"{editor[0]} exited with {code}; nothing was applied", ExitCode.FAILED)
 
     def is_changed(self) -> bool:
         """Return whether anything was edited. Emptying the file cancels the edit."""
@@ -118,13 +118,13 @@ def _editor() -> list[str]:
     chosen = os.environ.get("VISUAL", "").strip() or os.environ.get("EDITOR", "").strip()
     instead = "set EDITOR, or use clusterctl set KIND/NAME FIELD=VALUE"
     if not chosen and not on_terminal():
-        raise Failure("there is no terminal for an editor", ExitCode.USAGE, instead)
+        raise Failure("an editor cannot be opened without a terminal", ExitCode.USAGE, instead)
     try:
         words = shlex.split(chosen) or [shutil.which("editor") or "vi"]
     except ValueError:
         words = [chosen]
     if shutil.which(words[0]) is None:
-        raise Failure(f"there is no editor {words[0]!r}", ExitCode.USAGE, instead)
+        raise Failure(f"cannot find the editor {words[0]!r}", ExitCode.USAGE, instead)
     return words
 
 
@@ -133,7 +133,7 @@ def _ways_out(conflict: EditConflict, ref: Ref, base: StoredObject, path: Path) 
     words = ["-f", str(path), "--source", source, "--if-revision", str(conflict.revision)]
     lines = [
         conflict.message,
-        "nothing was applied; you can",
+        "nothing was applied; you have these choices:",
         "  keep the other user's change: do nothing",
         f"  apply your version: clusterctl apply {shlex.join(words)}",
     ]

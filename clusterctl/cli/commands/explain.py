@@ -74,5 +74,5 @@ async def _of_agent(cli: CliContext, agent: str, below: str) -> str:
             return explained_agent(agent, said.agents[agent], below)
     reasons = [said.missing[agent] for _, said in sorted(answers.items()) if agent in said.missing]
     if reasons:
-        raise Failure(f"no server has it: {reasons[0]}", ExitCode.USAGE)
+        raise Failure(f"no server has this OCF agent: {reasons[0]}", ExitCode.USAGE)
     raise Failure("no server has answered in time", ExitCode.TIMEOUT, "clusterctl status")

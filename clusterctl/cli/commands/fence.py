@@ -70,7 +70,7 @@ def off(cli: CliContext, server: str, said: str | None, options: OperationOption
 
     SERVER stays off until `clusterctl fence on SERVER`, regardless of its afterFence setting.
     """
-    name = _confirmed_name(server, said, f"This powers {server} off at once.")
+    name = _confirmed_name(server, said, f"This powers {server} off immediately.")
     return act(cli, "fence", Ref("Server", name), options)
 
 
@@ -106,7 +106,7 @@ def confirm(cli: CliContext, server: str, said: str | None, options: OperationOp
     """Confirm that SERVER is powered off, if its fence device cannot verify that.
 
     If the server is still running, two servers will run the same group, and data may be lost. This
-    is refused while the server sends heartbeats, has a session, or responds on one of its
+    is refused while the server sends heartbeats, has a store session, or responds on one of its
     addresses.
     """
     what = f"You confirm that the power of {server} is off."
@@ -166,7 +166,7 @@ async def _test(cli: CliContext, names: list[str]) -> list[dict[str, Any]]:
             continue
         levels = server.spec.fencing.levels if server.spec.fencing else ()
         if names and not levels:
-            text = "no fence device in its spec"
+            text = "the server has no fence device in its spec"
             results.append({"server": name, "type": "-", "ok": False, "detail": text})
         for number, level in enumerate(levels):
             results.append(await check_level(cli.types(), cli.clock, name, number, dict(level)))
@@ -177,7 +177,7 @@ async def _test(cli: CliContext, names: list[str]) -> list[dict[str, Any]]:
 @output_option("text", "json")
 @click.pass_obj
 def status(cli: CliContext, output: str) -> ExitCode:
-    """Show each server's fence device tests, last fence and last drill."""
+    """Show the results of each server's fence device tests, last fencing and last `fence drill`."""
 
     async def work() -> list[ServerView]:
         async with connected(cli) as connection:

@@ -116,7 +116,7 @@ def _selected(cli: CliContext, words: tuple[str, ...]) -> dict[str, frozenset[st
         except (Failure, SpecError, StoreError, RepositoryError, OSError) as error:
             cause = explained(error) or error
             text = (
-                f"{no_kind.message}\nthe word could not be looked up as an object name either: "
+                f"{no_kind.message}\nthe argument could not be looked up as an object name either: "
                 f"{cause}"
             )
             raise UsageError(text) from error
@@ -158,7 +158,7 @@ def command(
     selection = Selection(names, [one for text in selector for one in parse_selector(text)])
     if (output == "yaml" or rev) and ("Operation" in names or watch):
         raise click.UsageError(
-            f"{'--rev' if rev else '-o yaml'} applies only to specs, and not with --watch"
+            f"{'--rev' if rev else '-o yaml'} applies only to specs, and excludes --watch"
         )
     if selector and "Operation" in names:
         raise click.UsageError("operations have no labels")
@@ -209,7 +209,9 @@ def _print(cli: CliContext, cluster: ClusterState, selection: Selection, output:
             click.echo(ref.short)
     elif not refs:
         kind = next(iter(selection.names)).lower() if len(selection.names) == 1 else "object"
-        click.echo(f"no {kind} {'has these labels' if selection.labels else 'yet'}", err=True)
+        click.echo(
+            f"no {kind} has these labels" if selection.labels else f"no {kind} yet", err=True
+        )
     else:
         wide, tables = output == "wide", []
         for kind, some in groupby(refs, key=lambda ref: ref.kind):

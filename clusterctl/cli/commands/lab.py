@@ -44,7 +44,7 @@ def _explained(function: Callable[P, R]) -> Callable[P, R]:
 
         if os.geteuid() != 0:
             raise Failure(
-                "a lab needs root, because it makes network and process namespaces",
+                "a lab needs root, because it creates network and process namespaces",
                 ExitCode.NOT_PERMITTED,
                 f"sudo {' '.join(sys.argv)}",
             )
@@ -78,7 +78,7 @@ def _lab(directory: Path | None) -> "Plan":
     if len(running) == 1:
         return plan.load(running[0])
     if not running:
-        text = "no lab of this checkout is up"
+        text = "no lab is running for this source checkout"
         raise Failure(text, ExitCode.FAILED, "clusterctl lab up --detach, or --dir DIRECTORY")
     found = ", ".join(str(each) for each in running)
     raise Failure(f"several labs are up: {found}", ExitCode.USAGE, "choose a lab with --dir")
@@ -110,7 +110,7 @@ def _report(output: str, data: dict[str, Any], text: str) -> None:
     "--stall-tolerance",
     type=click.FloatRange(0, 120),
     metavar="SECONDS",
-    help="Longest stall that is tolerated (default: from the profile).",
+    help="Longest freeze of a server that causes no failover (default: from the profile).",
 )
 @click.option(
     "--state-size",
@@ -188,7 +188,7 @@ def lab_down(keep_files: bool, directory: Path | None, output: str) -> None:
 
     lab = _lab(directory)
     down.take_down(lab, up.INDEX_DIRECTORY, keep_files=keep_files)
-    _report(output, {"directory": str(lab.directory), "down": True}, f"lab {lab.name} is gone")
+    _report(output, {"directory": str(lab.directory), "down": True}, f"lab {lab.name} was removed")
 
 
 @command.command("status", cls=ClusterCommand)
@@ -291,7 +291,7 @@ _signal_command(
     "kill",
     """Kill a server (as `crash`) or one of its programs with SIGKILL.
 
-    Programs: agent, pulse, etcd, enrolment, runner, probe.
+    Programs: agent, pulse (the heartbeat daemon), etcd, enrolment, runner, probe.
     """,
 )
 _signal_command("pause", "Freeze a server or one of its programs.")
@@ -304,7 +304,7 @@ _signal_command("resume", "Unfreeze a server or one of its programs.")
     "--network",
     required=True,
     type=click.Choice(["private", "public", "management", "all"]),
-    help="Network to cut; all means private and public.",
+    help="Network to disconnect; `all` means both private and public.",
 )
 @click.option(
     "--from",
@@ -326,7 +326,7 @@ _signal_command("resume", "Unfreeze a server or one of its programs.")
     type=click.Choice(["both", "in", "out"]),
     default="both",
     show_default=True,
-    help="in drops the server's incoming packets; out drops its outgoing packets.",
+    help="Direction to block: the server's incoming (in) or outgoing (out) packets.",
 )
 @click.option(
     "--loss",
@@ -356,12 +356,14 @@ def lab_cut(
     if other is not None:
         lab.server(other)
         if other == server:
-            raise Failure("a server cannot be cut from itself", ExitCode.USAGE)
+            raise Failure("a server cannot be disconnected from itself", ExitCode.USAGE)
     networks = ("private", "public") if network == "all" else (network,)
     cuts = [faults.Cut(server, each, other, traffic, direction, loss) for each in networks]
     faults.cut(lab, cuts)
     data = {"server": server, "networks": list(networks), "from": other}
-    _report(output, data, f"{server} is cut from {', '.join(networks)}; back: clusterctl lab heal")
+    _report(
+        output, data, f"{server} is cut from {', '.join(networks)}; to undo: clusterctl lab heal"
+    )
 
 
 @command.command("heal", cls=ClusterCommand)

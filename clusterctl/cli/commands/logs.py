@@ -36,7 +36,7 @@ DEFAULT_LINES = 100
     metavar="LINES",
     help=f"Show only the last lines (default {DEFAULT_LINES}; with --since, {MAX_LINES}).",
 )
-@click.option("--since", type=SECONDS, metavar="DURATION", help="Show only the last DURATION.")
+@click.option("--since", type=SECONDS, metavar="DURATION", help="Show only lines newer than this.")
 @click.option(
     "--server",
     "servers",
@@ -147,7 +147,9 @@ async def _local(name: str, query: LogQuery, show: Callable[[Logs], None]) -> No
     if _has_failed(batch):
         raise _unreadable(ref)
     if not found:
-        click.echo(f"no output of {ref.short} here; for a service: journalctl -u UNIT", err=True)
+        click.echo(
+            f"no local output of {ref.short}; for a service, try: journalctl -u UNIT", err=True
+        )
 
 
 def _text(line: LogLine, output: str, style: Style) -> str:

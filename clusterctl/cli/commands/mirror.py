@@ -65,7 +65,7 @@ def status(cli: CliContext, name: str | None, watch: bool, output: str) -> ExitC
 def _show(
     cli: CliContext, cluster: ClusterState, name: str | None, output: str, before: str | None = None
 ) -> str:
-    """Return the current state of the mirrors, and print it if it differs from `before`."""
+    """Return the mirrors' current state, and print it unless it equals the state `before`."""
     views = [view_of(cluster, name)] if name else mirrors_of(cluster)
     if output == "json":
         found: Any = views[0].to_json() if name else [view.to_json() for view in views]
@@ -73,7 +73,7 @@ def _show(
     elif name:
         text = _plain(cli, details(views[0], cluster.wall, cli.style))
     else:
-        lines = rows(views, cluster.wall, cli.style) if views else ["no resource is a mirror"]
+        lines = rows(views, cluster.wall, cli.style) if views else ["there are no mirrored disks"]
         text = _plain(cli, lines)
     if text == before:
         return text
@@ -194,7 +194,7 @@ def limit(cli: CliContext, name: str, rate: int, options: OperationOptions) -> E
     type=SECONDS,
     default=3600.0,
     metavar="DURATION",
-    help="Time until the copy rejoins the mirror (default 1h).",
+    help="Time after which the isolated copy rejoins the mirror (default 1h).",
 )
 @_OTHER
 @operation_options
@@ -217,7 +217,7 @@ def isolate(
 @operation_options
 @click.pass_obj
 def rejoin(cli: CliContext, name: str, server: str | None, options: OperationOptions) -> ExitCode:
-    """End an isolation.
+    """End `mirror isolate`.
 
     The copy receives the changes that it missed, and becomes the secondary again.
     """

@@ -1,4 +1,4 @@
-"""`notify`: makes the servers send a test notification, or turn off a warning lamp."""
+"""`notify`: makes the servers send a test notification, or turn off a warning light."""
 
 import asyncio
 import json
@@ -32,7 +32,7 @@ Results = dict[tuple[str, str], dict[str, Any]]
 
 @click.group()
 def command() -> None:
-    """Test notifications, or turn off a warning lamp.
+    """Test notifications, or turn off a network warning light.
 
     `clusterctl get notifiers` shows the state of the notifiers.
     """
@@ -40,7 +40,7 @@ def command() -> None:
 
 @command.command("test", cls=ClusterCommand)
 @click.argument("names", type=NOTIFIER, nargs=-1, metavar="[NOTIFIER]...")
-@click.option("--server", type=SERVER, metavar="NAME", help="Send from this server only.")
+@click.option("--server", type=SERVER, metavar="NAME", help="Send the test from this server only.")
 @output_option("text", "json")
 @click.pass_obj
 def test(cli: CliContext, names: tuple[str, ...], server: str | None, output: str) -> ExitCode:
@@ -50,11 +50,11 @@ def test(cli: CliContext, names: tuple[str, ...], server: str | None, output: st
 
 @command.command("off", cls=ClusterCommand)
 @click.argument("name", type=NOTIFIER, metavar="NOTIFIER")
-@click.option("--server", type=SERVER, metavar="NAME", help="Send the command from this server.")
+@click.option("--server", type=SERVER, metavar="NAME", help="Server that contacts the light.")
 @output_option("text", "json")
 @click.pass_obj
 def off(cli: CliContext, name: str, server: str | None, output: str) -> ExitCode:
-    """Turn off a warning lamp and its buzzer."""
+    """Turn off a network warning light (a notifier of type lamp) and its buzzer."""
     return _show(cli, asyncio.run(_request(cli, "off", (name,), server)), output)
 
 
@@ -70,14 +70,16 @@ async def _request(
         cluster = await read_cluster_state(connection, ("Notifier",), cli.types())
         known = cluster.specs.notifiers if cluster.specs else {}
         if not known:
-            raise Failure("no Notifier is applied", ExitCode.USAGE, "clusterctl explain notifier")
+            raise Failure(
+                "the specs have no Notifier", ExitCode.USAGE, "clusterctl explain notifier"
+            )
         names, servers = names or list(known), _senders(cluster, server)
         if action == "off":
             # The server that switched it on is known to reach it.
             record = cluster.records.notices.get(names[0])
             servers = [record.sender] if record and record.sender in servers else servers[:1]
             if known[names[0]].spec.lamp is None:
-                raise Failure(f"notifier/{names[0]} is not a lamp", ExitCode.USAGE)
+                raise Failure(f"notifier/{names[0]} is not of type lamp", ExitCode.USAGE)
         request = await EventWriter(connection).emit(
             "notify_requested",
             notifiers=names,

@@ -34,9 +34,9 @@ class _OverrideCommand(ClusterCommand):
     least_s=1,
     most_s=MAX_EXEMPTION_S,
     default="1h",
-    help="Duration of the override.",
+    help="How long the object is exempt from sync.",
 )
-@reason_option("reason", "Reason, shown in the status.")
+@reason_option("reason", "Reason; `clusterctl status` shows it.")
 @click.option("--end", is_flag=True, hidden=True)
 @output_option("text", "json")
 @click.pass_obj
@@ -49,7 +49,7 @@ def command(
     NAME` ends it early. Without an object, this lists the overrides.
     """
     if ref is None and (end or reason):
-        raise click.UsageError("name the object, such as group/web")
+        raise click.UsageError("specify the object to override, such as group/web")
     if ref is not None and not end and not reason.strip():
         raise click.UsageError("an override needs a comment: --reason TEXT")
     if ref is not None and end:

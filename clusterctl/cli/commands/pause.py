@@ -31,7 +31,7 @@ from reconciler.decide.records.maintenance import CLUSTER, Pause, pause_name, pa
 )
 @comment_option
 @click.option("--now", is_flag=True, help="Do not wait for groups that are starting or moving.")
-@duration_option("--timeout", "timeout_s", 60.0, "Timeout for actions that are in progress")
+@duration_option("--timeout", "timeout_s", 60.0, "Time to wait for actions in progress to finish")
 @output_option("text", "json")
 @click.pass_obj
 def command(

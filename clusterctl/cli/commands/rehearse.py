@@ -40,12 +40,12 @@ def command(
     from clusterctl.lab.plan import LabError
 
     if not given["kill"] and not given["cut"]:
-        raise click.UsageError("name a fault, such as --kill n1 or --cut private")
+        raise click.UsageError("specify a fault to inject, such as --kill n1 or --cut private")
     subject = read_subject(cli, paths)
     faults = parse_faults(subject.specs, **given)
     rehearsal = Rehearsal(subject, faults, watch_s, lambda text: click.echo(text, err=True))
     if os.geteuid() != 0:
-        raise Failure("a lab needs root", ExitCode.NOT_PERMITTED, "clusterctl simulate, or sudo")
+        raise Failure("a lab requires root", ExitCode.NOT_PERMITTED, "clusterctl simulate, or sudo")
     try:
         return show_outcome(cli, rehearsal.run(), output)
     except LabError as error:

@@ -54,7 +54,7 @@ def command(
     """
     if wanted is None:
         if save or paths:
-            raise click.UsageError("name the decision, such as group/web")
+            raise click.UsageError("specify a decision by its ID or its object, such as group/web")
         asyncio.run(_list(cli, output))
         return ExitCode.DONE
     # `Path.is_file` raises for a name that is too long.
@@ -89,7 +89,7 @@ async def _kept(connection: Connection) -> list[LogLine]:
     servers = [ref.name for ref in (await read_cluster_state(connection)).refs("Server")]
     found = await fetch_logs(connection, servers, LogQuery(topic="decisions"))
     for server, note in sorted(found.notes.items()):
-        click.echo(clean(f"decisions of {server} are missing: {note}"), err=True)
+        click.echo(clean(f"the decisions of {server} could not be fetched: {note}"), err=True)
     if found.silent == set(servers):
         raise Failure("no server has answered", ExitCode.UNREACHABLE, "clusterctl status")
     return found.lines

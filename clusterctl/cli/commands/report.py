@@ -46,7 +46,7 @@ def command(
     name = archive_name(cli.settings().cluster, now)
     path = file or Path(f"{name}.tar.gz")
     if path.exists() or not path.parent.is_dir():
-        raise click.UsageError(f"{path}: name a new file in a directory that exists")
+        raise click.UsageError(f"{path}: specify a new file in an existing directory")
     found = asyncio.run(collect(cli, since, until))
     files, removed = files_of(found)
     try:

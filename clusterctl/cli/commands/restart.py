@@ -19,8 +19,8 @@ from reconciler.decide.records import Operation
 @click.command(cls=ClusterCommand)
 @click.argument("ref", type=OBJECT, metavar="[KIND/]NAME")
 @preempt_option
-@duration_option("--timeout", "timeout_s", DEFAULT_WAIT_S, "Timeout for each of the two steps")
-@reason_option("why", "Reason, recorded with both operations.")
+@duration_option("--timeout", "timeout_s", DEFAULT_WAIT_S, "Timeout for the stop and for the start")
+@reason_option("why", "Reason; it is recorded with the stop and the start.")
 @output_option("text", "json")
 @click.pass_obj
 def command(

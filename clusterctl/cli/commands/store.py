@@ -39,14 +39,14 @@ command.add_command(recover)
     type=SERVER,
     multiple=True,
     metavar="SERVER",
-    help="Do not wait for this server to report its state.",
+    help="Do not wait for the given server to report its state.",
 )
 @click.option(
     "--off",
     type=SERVER,
     multiple=True,
     metavar="SERVER",
-    help="Confirm that this server, which has no spec, is powered off.",
+    help="Confirm that the given server, which is not in the specs, is powered off.",
 )
 @click.option(
     "--timeout",
@@ -89,7 +89,8 @@ async def _restored(
         life = (await read_run(connection)).store_life
         if _is_confirmed(connection, life):
             click.echo(
-                "already confirmed; waiting for the servers that are not proven stopped", err=True
+                "the restore is already confirmed; waiting until all servers are proven stopped",
+                err=True,
             )
         else:
             store_restore.require_doubt(connection, life)
@@ -160,7 +161,7 @@ async def _repair(cli: CliContext, output: str, *, anyway: bool) -> ExitCode:
         if output == "json":
             click.echo(json.dumps({"repaired": False, "members": []}))
         else:
-            click.echo(cli.style.plain(cli.style.mark("ok", "the store accepts writes already")))
+            click.echo(cli.style.plain(cli.style.mark("ok", "the store already accepts writes")))
         return ExitCode.DONE
     before, after = await _make_space(cli)
     if output == "json":
@@ -173,7 +174,7 @@ async def _repair(cli: CliContext, output: str, *, anyway: bool) -> ExitCode:
         click.echo(json.dumps({"repaired": True, "members": shown}))
         return ExitCode.DONE
     was, now = max(one.size for one in before), max(one.size for one in after)
-    text = f"the store accepts writes again: {_mib(was)} before, {_mib(now)} now"
+    text = f"the store accepts writes again: its size was {_mib(was)}, and is now {_mib(now)}"
     click.echo(cli.style.plain(cli.style.mark("done", text)))
     return ExitCode.DONE
 
@@ -193,7 +194,7 @@ def protect(cli: CliContext) -> ExitCode:
             await protection.protect(connection)
 
     asyncio.run(work())
-    click.echo(cli.style.plain(cli.style.mark("done", "files and passwords are protected")))
+    click.echo(cli.style.plain(cli.style.mark("done", "files and passwords are now protected")))
     return ExitCode.DONE
 
 

@@ -1,4 +1,4 @@
-"""`sync`: syncs the specs from a folder or a git branch, and controls the syncer."""
+"""`sync`: syncs the specs from a folder or a git branch, and controls that process."""
 
 import asyncio
 import json
@@ -70,7 +70,7 @@ def duration_option(*names: str, least_s: float, most_s: float, **more: Any) -> 
 
 @command.command(cls=ClusterCommand)
 @click.argument("folder", metavar="[DIR]", required=False, type=click.Path(path_type=Path))
-@click.option("--git", "url", metavar="URL", help="Follow the commits of this repository.")
+@click.option("--git", "url", metavar="URL", help="Synchronise the specs from this git repository.")
 @click.option(
     "--branch",
     metavar="NAME",
@@ -112,12 +112,13 @@ def duration_option(*names: str, least_s: float, most_s: float, **more: Any) -> 
     is_flag=True,
     help="Require confirmation for changes that restart anything that is running.",
 )
-@click.option(
-    "--accept-commits", is_flag=True, help="Allow the console's editors to commit to the source."
-)
+@click.option("--accept-commits", is_flag=True, help="Allow console users to commit to the source.")
 @click.option("--revert", is_flag=True, help="Revert manual changes without confirmation.")
 @click.option(
-    "--source", default=Policy.source, show_default=True, help="Source name that owns the objects."
+    "--source",
+    default=Policy.source,
+    show_default=True,
+    help="Source to record as the objects' owner.",
 )
 @click.option("--once", is_flag=True, help="Apply once and exit, for use in a pipeline.")
 @click.option(
@@ -142,7 +143,7 @@ def follow(
     policy = Policy(**options)
     if policy.yes and not policy.once:
         raise click.UsageError(
-            "--yes needs --once; to confirm for a running syncer: sync now --yes"
+            "--yes needs --once; to confirm a change for a running syncer, use: sync now --yes"
         )
     if not policy.source:
         raise click.UsageError("--source must not be empty")
@@ -206,7 +207,7 @@ async def _follow(
 @output_option("text", "json")
 @click.pass_obj
 def show_status(cli: CliContext, output: str) -> ExitCode:
-    """Show the sync source and what is applied (exit 1 if anything is not)."""
+    """Show the sync source and whether its specs are applied (exit 1 if not)."""
 
     async def work() -> control.SyncRecords:
         async with connected(cli) as connection:
@@ -232,7 +233,7 @@ def show_status(cli: CliContext, output: str) -> ExitCode:
 @command.command(cls=ClusterCommand)
 @click.option("-y", "--yes", is_flag=True, help="Confirm the change that `sync status` shows.")
 @duration_option(
-    "--timeout", "timeout_s", least_s=0, most_s=3600, default="2m", help="Timeout for the result."
+    "--timeout", "timeout_s", least_s=0, most_s=3600, default="2m", help="How long to wait."
 )
 @output_option("text", "json")
 @click.pass_obj
@@ -254,7 +255,7 @@ def now(cli: CliContext, yes: bool, timeout_s: float, output: str) -> ExitCode:
     most_s=MAX_EXEMPTION_S,
     help="Resume automatically after this duration.",
 )
-@reason_option("reason", "Reason, shown in the status.")
+@reason_option("reason", "Reason; `clusterctl status` shows it.")
 @click.pass_obj
 def suspend(cli: CliContext, for_s: float | None, reason: str) -> None:
     """Suspend synchronisation until `sync resume`.
@@ -298,7 +299,7 @@ def forget(cli: CliContext) -> None:
     async def work() -> None:
         async with connected(cli) as connection:
             status = await control.forget(connection)
-        _echo(cli, f"the cluster no longer follows {status.origin}")
+        _echo(cli, f"the cluster is no longer synchronised from {status.origin}")
 
     asyncio.run(work())
 

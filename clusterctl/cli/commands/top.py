@@ -122,7 +122,10 @@ class _Screen:
             lines = [self._style.mark("critical", "the store does not answer: clusterctl status")]
         room = max(1, shutil.get_terminal_size().lines - 1)
         more = f"{len(lines) - room} more lines; " if len(lines) > room else ""
-        lines = [*lines[:room], f"{more}by {self._order} (c: cpu, m: memory, n: name, q: quit)"]
+        lines = [
+            *lines[:room],
+            f"{more}sorted by {self._order} (c: cpu, m: memory, n: name, q: quit)",
+        ]
         sys.stdout.write("\x1b[H" + "\x1b[K\n".join(lines) + "\x1b[J")
         sys.stdout.flush()
 

@@ -142,7 +142,7 @@ def status(cli: CliContext, output: str) -> ExitCode:
     if output == "json":
         click.echo(json.dumps(procedure_json(update) if update else None))
     elif update is None:
-        click.echo("no update is under way")
+        click.echo("no update is in progress")
     else:
         procedures.say(cli, procedure_words(update))
         click.echo(f"  done: {', '.join(update.done) or '-'}")

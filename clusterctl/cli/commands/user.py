@@ -24,7 +24,7 @@ def _password() -> str:
     try:
         return sys.stdin.buffer.readline(8 * MAX_PASSWORD_LENGTH).decode().rstrip("\r\n")
     except UnicodeDecodeError:
-        raise click.UsageError("the password is not text in UTF-8") from None
+        raise click.UsageError("the password is not valid UTF-8") from None
 
 
 @command.command(cls=ClusterCommand)
@@ -36,7 +36,10 @@ def _password() -> str:
     type=click.Choice(get_args(Login)),
     default="password",
     show_default=True,
-    help="Login method; all methods except password also need `login` in a Listener.",
+    help=(
+        "Login method; any method except password must also be configured under `login` in a "
+        "Listener."
+    ),
 )
 @click.pass_obj
 def add(cli: CliContext, /, **given: Any) -> ExitCode:
@@ -70,7 +73,7 @@ def set_(
 ) -> ExitCode:
     """Change the role or the groups of NAME, including in open sessions."""
     if (groups and all_groups) or not (role or groups or all_groups):
-        raise click.UsageError("give --role, or one of --group and --all-groups, or both")
+        raise click.UsageError("specify what to change: --role, --group or --all-groups")
     scope = () if all_groups else groups or None
     with_accounts(cli, lambda to: to.change_user(name, UserChange(role=role, groups=scope)))
     click.echo(f"user/{name} configured")

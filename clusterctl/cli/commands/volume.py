@@ -43,7 +43,7 @@ def command() -> None:
     "paths",
     multiple=True,
     metavar="PATH",
-    help="Read the disks from these specs instead of the store.",
+    help="Read the list of disks from these spec files instead of the store.",
 )
 @click.option(
     "--this-server", is_flag=True, help="Connect to the store with this server's certificate."
@@ -53,7 +53,7 @@ def command() -> None:
     "--root",
     default="/",
     metavar="DIRECTORY",
-    help="Root directory that contains etc (default: /).",
+    help="Root directory under which /etc is written (default: /).",
 )
 @click.pass_obj
 def gate(
@@ -153,9 +153,9 @@ def _reload() -> None:
 def _tell(devices: list[str], changed: list[str], *, check: bool) -> None:
     disks = f"{len(devices)} disk{'' if len(devices) == 1 else 's'}"
     if not changed:
-        click.echo(f"nothing to change for {disks}")
+        click.echo(f"no file needs to change for {disks}")
     elif check:
-        click.echo(f"would change for {disks}: {', '.join(changed)}")
+        click.echo(f"these files would change for {disks}: {', '.join(changed)}")
     else:
         click.echo(f"written for {disks}: {', '.join(changed)}")
 
@@ -186,7 +186,7 @@ def _fstab(devices: list[str]) -> Iterable[str]:
     metavar="DURATION",
     help="Maximum time for which the disk stays unlocked.",
 )
-@reason_option("why", "Reason, recorded with the event.")
+@reason_option("why", "Reason for unlocking; it is recorded in the event.")
 @click.option(
     "--this-server", is_flag=True, help="Connect to the store with this server's certificate."
 )

@@ -106,7 +106,7 @@ class Watched:
     def __init__(self, target: Ref, wanted: frozenset[str], others: Sequence[Ref] = ()) -> None:
         self._targets = (target, *others)
         self._wanted = wanted
-        self.unmet = {ref: f"{ref.short} is not known yet" for ref in self._targets}
+        self.unmet = {ref: f"the state of {ref.short} is not known yet" for ref in self._targets}
 
     async def until_met(self, states: AsyncGenerator[ClusterState, None]) -> ClusterState:
         """Wait until all objects are in a wanted state, and return the cluster state at that time.
@@ -175,4 +175,4 @@ def _hopeless(cluster: ClusterState, ref: Ref, text: str) -> Failure | None:
     if ref.kind != "Group" or not cluster.group(ref.name).needs_person:
         return None
     next_command = cluster.group(ref.name).next_command
-    return Failure(f"needs an operator: {text}", ExitCode.FAILED, next_command)
+    return Failure(f"an operator must intervene: {text}", ExitCode.FAILED, next_command)

@@ -37,7 +37,7 @@ def command(cli: CliContext, ref: str, output: str) -> ExitCode:
             if wanted.kind not in EXPLAINED_KINDS:
                 kinds = ", ".join(kind.lower() for kind in EXPLAINED_KINDS)
                 raise click.UsageError(
-                    f"no decisions are made about {wanted.short} (kinds: {kinds})"
+                    f"`why` cannot explain {wanted.short} (supported kinds: {kinds})"
                 )
             await require(connection, wanted)
             cluster = await read_cluster_state(connection, NEEDS[wanted.kind], cli.types())

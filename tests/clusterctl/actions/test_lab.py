@@ -183,7 +183,7 @@ def test_a_cancelled_update_touches_no_further_server(lab: LabUnderTest) -> None
     (tried,) = (lab.directory / "shared/tried").read_text().split()
     ctl("undrain", tried, code=5)
     assert "cancelled" in ctl("update", "cancel")
-    assert "no update is under way" in ctl("update", "resume", code=5)
+    assert "no update is in progress" in ctl("update", "resume", code=5)
     assert f"clusterctl undrain {tried}" in ctl("status")
     ctl("undrain", tried)
     until_well()

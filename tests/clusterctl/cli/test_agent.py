@@ -72,7 +72,7 @@ def test_a_drained_server_is_not_forgotten(cluster: FakeCluster) -> None:
     shutdown = Cordon(server="n1", boot_id="an older boot", who="drain")
     cluster.put(KEYS.cordon("n1"), shutdown)
     screen = cluster.run("status").out
-    assert "server/n2: is drained and takes no groups (by alice@ops: new memory)" in screen
+    assert "server/n2: is drained and accepts no groups (by alice@ops: new memory)" in screen
     assert "next: clusterctl undrain n2" in screen
     assert "n1: is" not in screen, "it has started again since"
 
@@ -86,7 +86,7 @@ def test_a_final_action_that_stopped_the_agent_is_said_with_the_way_back(
     left = Cordon(server="n3", boot_id=boot, who="final action on n3", why="monitor web failed")
     cluster.put(KEYS.cordon("n3"), left)
     for _ in range(2):  # its agent was started again, and is away
-        text = "n3: was evacuated and takes no groups until its next boot (by final action on n3"
+        text = "n3: was evacuated and accepts no groups until its next boot (by final action on n3"
         screen = cluster.run("status").out
         assert f"server/{text}: monitor web failed" in screen
         assert "next: clusterctl undrain n3" in screen

@@ -37,7 +37,7 @@ def test_help_of_every_command(cluster: FakeCluster) -> None:
     [
         (Unavailable("timed out"), 3, "no answer from the cluster's store"),
         (NoLeader("no leader"), 3, "no quorum"),
-        (Denied("permission denied"), 8, "does not permit this"),
+        (Denied("permission denied"), 8, "denied permission for this"),
         (Indeterminate("timed out"), 3, "it may have been"),
         (PermissionError(13, "Permission denied", "/etc/x.key"), 8, "/etc/x.key"),
     ],

@@ -201,7 +201,7 @@ def test_a_running_resource_does_not_change_its_group(cluster: FakeCluster) -> N
 def test_diff_tells_by_its_exit_code(cluster: FakeCluster) -> None:
     cluster.applied()
     same = cluster.run("diff", "-f", cluster.file("specs.yaml", "# moved\n" + SPECS))
-    assert (same.code, same.out) == (0, "0 objects differ, 7 equal\n")
+    assert (same.code, same.out) == (0, "0 objects differ, 7 are equal\n")
     other = cluster.run("diff", "-f", cluster.file("web.yaml", WEB + "---\n" + NEW))
     assert other.code == 1
     assert "+ group/db" in other.out

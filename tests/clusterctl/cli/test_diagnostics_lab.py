@@ -128,7 +128,7 @@ def test_the_syncer_outlasts_a_store_without_quorum(lab: LabUnderTest) -> None:
     lab.output("n1", "systemctl", "stop", "clusterctl-sync")
     print(log())
     assert lab.output("n1", "systemctl", "show", "-P", "Result", "clusterctl-sync") == "success\n"
-    assert "no syncer runs" in ctl("status")
+    assert "no syncer is running" in ctl("status")
 
 
 def test_a_yes_stops_and_removes_a_group_that_left_git(lab: LabUnderTest) -> None:

@@ -114,7 +114,7 @@ def test_what_follows_git_is_not_edited_behind_its_back(cluster: FakeCluster) ->
     for words in (("edit", "web"), ("apply", cluster.file("b.yaml", GROUP + "# x\n"))):
         result = cluster.run(*words)
         assert (result.code, "clusterctl override group/web" in result.err) == (4, True)
-    assert "cannot be determined now: no syncer runs" in cluster.run("drift").out
+    assert "cannot be determined now: no sync process is running" in cluster.run("drift").out
 
 
 def test_spec_drift_and_state_drift_are_apart(cluster: FakeCluster) -> None:

@@ -198,7 +198,7 @@ def test_get_lists_events_and_mirrors(cluster: FakeCluster) -> None:
     events = cluster.run("get", "-o", "json", "events", "--since", "1h")
     assert "hello" in events.out
     assert events == cluster.run("events", "-o", "json")
-    assert cluster.run("get", "mirrors").out == "no resource is a mirror\n"
+    assert cluster.run("get", "mirrors").out == "there are no mirrored disks\n"
     assert cluster.run("get", "mirror/data") == cluster.run("mirror", "status", "data")
 
 

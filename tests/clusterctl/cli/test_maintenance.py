@@ -89,7 +89,7 @@ def test_ctrl_c_ends_only_the_watching(current: FakeCluster) -> None:
     running = Procedure.from_bytes(current.records(KEYS.procedure(""))[KEYS.procedure(CLUSTER)])
     current.put(KEYS.procedure(CLUSTER), running.model_copy(update={"reason": "something"}))
     result = current.run_until_interrupted("cluster", "shutdown", "--resume", lines=1)
-    assert (result.code, "continues without this command" in result.err) == (130, True)
+    assert (result.code, "continues in the background" in result.err) == (130, True)
 
 
 def test_every_view_shows_a_pause(paused: FakeCluster) -> None:

@@ -65,7 +65,7 @@ def test_a_copy_shows_how_far_it_is(mirror: FakeCluster) -> None:
 
 
 def test_without_mirrors(cluster: FakeCluster) -> None:
-    assert "no resource is a mirror" in cluster.online().run("mirror", "status").out
+    assert "there are no mirrored disks" in cluster.online().run("mirror", "status").out
     assert cluster.run("mirror", "status", "web-ip").code == 2
     assert "is not a mirrored disk" in cluster.run("mirror", "verify", "web-ip").err
 
@@ -197,7 +197,7 @@ def test_status_tells_of_a_mirror_that_is_not_in_sync(mirror: FakeCluster) -> No
     assert "resource/data" not in mirror.run("status").out
     tell(mirror, "n1", serving=True, stage="alone", connected=True, copied=1, to_copy=1)
     name(mirror, "n1")
-    assert "resource/data: copying to the other side: 50 %" in mirror.run("status").out
+    assert "resource/data: resynchronising the secondary: 50 %" in mirror.run("status").out
     tell(mirror, "n1", serving=True, stage="alone", problem="10.77.1.12: no route")
     out = mirror.run("status").out
     assert "resource/data: alone; only n1 has all acknowledged data; 10.77.1.12: no route" in out

@@ -174,11 +174,11 @@ def test_confirm_is_refused_while_the_server_lives_or_is_heard(cluster: FakeClus
     cluster.online()
     result = cluster.run("fence", "confirm", "n1", "--yes-i-mean", "n1")
     assert result.code == 5
-    assert "has a session" in result.err
+    assert "still has a store session" in result.err
     cluster.remove(KEYS.session("n1"))
     result = cluster.run("fence", "confirm", "n1", "--yes-i-mean", "n1")
     assert result.code == 5
-    assert "n2, n3 still hears n1" in result.err
+    assert "n2, n3 still receives heartbeats from n1" in result.err
 
 
 def test_confirm_is_bound_to_the_boot_that_owned_the_group(cluster: FakeCluster) -> None:
@@ -204,7 +204,7 @@ def test_fence_test_logs_in_and_fails_with_1(cluster: FakeCluster) -> None:
 
 def test_fence_on_switches_on_from_here(cluster: FakeCluster) -> None:
     result = cluster.applied().run("fence", "on", "n1")
-    assert (result.code, "n1 is switched on (test-pdu)" in result.out) == (0, True)
+    assert (result.code, "n1 is powered on (test-pdu)" in result.out) == (0, True)
     broken = cluster.file("specs.yaml", SPECS.replace("outlet: 2", "outlet: 9"))
     assert cluster.run("apply", "-f", broken).code == 0
     failed = cluster.run("fence", "on", "n2")

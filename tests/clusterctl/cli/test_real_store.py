@@ -59,4 +59,4 @@ def test_a_certificate_without_rights_is_not_permitted(tmp_path: Path, etcd: Etc
     nobody = context(tmp_path, etcd, etcd.authority.issue("nobody"))
     refused = clusterctl(nobody, "status")
     assert refused.returncode == 8, refused.stderr
-    assert "does not permit" in refused.stderr
+    assert "denied permission" in refused.stderr

@@ -37,7 +37,7 @@ def test_logs_of_a_group_come_from_all_servers_in_order(served: FakeCluster) -> 
         "n2 web-server  second ]0;",
         "n1 web-ip  third",
     ]
-    assert (result.code, result.err) == (0, "n3: its agent is unreachable\n")
+    assert (result.code, result.err) == (0, "n3: the server's agent is unreachable\n")
     assert not [key for key in served.records(KEYS.root) if "/logs/" in key or "inquir" in key]
     assert served.run("logs", "web", "--server", "n3").code == 3
     assert "did you mean 'web'" in served.run("logs", "wbe").err
@@ -125,6 +125,6 @@ def test_followed_logs_say_once_that_a_server_has_gone(cluster: FakeCluster) -> 
     found = Answers(connection, LogQuery(servers=("n1", "n2")))
     asyncio.run(found.look_for_agents())
     cluster.remove(KEYS.session("n2"))
-    for notes in ({"n2": "its agent is unreachable"}, {}):
+    for notes in ({"n2": "the server's agent is unreachable"}, {}):
         assert asyncio.run(found.look_for_agents()) == {"n1"}
         assert found.take().notes == notes

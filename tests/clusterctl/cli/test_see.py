@@ -151,7 +151,7 @@ def test_a_failing_self_test_and_a_silent_network_are_shown(cluster: FakeCluster
     )  # fmt: skip
     cluster.put(KEYS.server_status("n2"), report)
     out = cluster.run("status").out
-    assert "its fence device fails self-tests from n2" in out
+    assert "its fence device fails the self-tests run from n2" in out
     assert "receives no heartbeats from n1 on private" in out
     rows = cluster.run("fence", "status").out
     assert "✖ /no/file, 0s ago" in rows

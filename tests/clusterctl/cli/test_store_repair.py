@@ -58,7 +58,7 @@ def test_a_full_store_is_named_with_the_command_that_empties_it(
     specs.write_text("\n".join(line for line in SPECS.splitlines() if "fencing" not in line) + "\n")
     assert clusterctl(path, "apply", "-f", str(specs)).returncode == 0
     idle = clusterctl(path, "store", "repair")
-    assert (idle.returncode, "accepts writes already" in idle.stdout) == (0, True)
+    assert (idle.returncode, "already accepts writes" in idle.stdout) == (0, True)
 
     assert not asyncio.run(write(small, 3 * QUOTA // 1_000_000))
     refused = clusterctl(path, "apply", "-f", str(specs), "--message", "again")

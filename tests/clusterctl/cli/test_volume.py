@@ -58,7 +58,7 @@ def test_a_gate_is_written_checked_and_taken_away(gated: FakeCluster) -> None:
     for wanted in ('ENV{ID_FS_TYPE}=""', 'ENV{UDISKS_IGNORE}="1"', 'ENV{SYSTEMD_READY}="0"'):
         assert wanted in text
     assert "by\\-id/wwn\\-0x6001405a3f1e22bd$|" in filters.read_text()
-    assert _gate(gated, DISK, "--check")[:2] == (0, "nothing to change for 1 disk\n")
+    assert _gate(gated, DISK, "--check")[:2] == (0, "no file needs to change for 1 disk\n")
     without = DISK.replace(f"device: {DEVICE}", "file: /srv/a.img, reservation: none")
     assert _gate(gated, without)[0] == 0
     assert not rules.exists()
@@ -76,7 +76,7 @@ def test_an_initramfs_with_the_old_files_is_found_and_made_anew(
         os.utime(boot / name, (1, 1))
     assert _gate(gated, DISK)[0] == 0
     code, out, _ = _gate(gated, DISK, "--check")
-    assert (code, out) == (1, "would change for 1 disk: /boot/initrd.img-6.1\n")
+    assert (code, out) == (1, "these files would change for 1 disk: /boot/initrd.img-6.1\n")
     (boot / "initrd.img-6.1").touch()
     assert _gate(gated, DISK, "--check")[0] == 0
 
@@ -168,7 +168,7 @@ def test_a_disk_is_opened_for_a_while_and_locked_again(
 
     disks.reserve = reserve  # type: ignore[method-assign]
     result = gated.run("volume", "unlock", "resource/data", "--ttl", "1s", "--why", "repair")
-    assert (result.code, "the time is up" in result.out) == (0, True), result.err
+    assert (result.code, "the time limit has expired" in result.out) == (0, True), result.err
     assert seen == [(DEVICE, "data", 8)], "shuts out whoever had it before"
     record = Ownership.from_bytes(gated.records(KEYS.group("web"))[KEYS.group("web")])
     assert (record.epoch, record.owner) == (8, None), "the next owner has a newer one"

@@ -33,7 +33,7 @@ def test_why_of_a_group_fits_a_screen(cluster: FakeCluster) -> None:
         "group/web  ● online on n1",
         "  because  n2 was fenced",
         f"  decided  given to n1 at epoch 3, from n2, {_stamp()} by n2",
-        "  proof    never owned before",
+        "  proof    the group had no previous owner",
         "",
         "  SERVER  CHOICE    REASON AT 07:50:02 UTC",
         "  n1      ● chosen  preference 1",
@@ -72,7 +72,7 @@ def test_why_of_what_is_not_there_or_not_decided(cluster: FakeCluster) -> None:
     assert cluster.run("why", "group/wep").code == 2
     result = cluster.run("why", "cluster/demo")
     assert result.code == 2
-    assert "no decisions are made about cluster/demo" in result.err
+    assert "`why` cannot explain cluster/demo" in result.err
 
 
 def test_the_timeline_has_only_the_restarts_that_led_to_the_decision() -> None:

@@ -85,7 +85,7 @@ def test_a_question_is_translated_but_not_its_answer(cluster: FakeCluster) -> No
     cluster.monkeypatch.setenv(VARIABLE, "ja")
     cluster.monkeypatch.setattr("sys.stdin", io.StringIO("y\n"))
     with in_chosen_language():
-        assert click.confirm("This stops something that runs. Apply it?", err=True)
+        assert click.confirm("This change stops running resources. Apply it?", err=True)
     assert "適用しますか? [y/N]" in cluster.capsys.readouterr().err
 
 

@@ -59,15 +59,15 @@ def test_the_yaml_of_the_pages_applies_and_its_trouble_is_shown(cluster: FakeClu
     cluster.online().put(KEYS.delivery("ops"), Delivery(failures=1, error="n1: no", waiting=4))
     cluster.put(KEYS.listener_status("n2", "machines"), ListenerStatus(error="in use"))
     status = cluster.run("status").out
-    assert "cannot send from n1: no; queued events: 4" in status
+    assert "sending fails from n1: no; queued events: 4" in status
     assert "n2 cannot listen: in use" in status
     assert re.search(r"ops +mail +.*failed +0 +4", cluster.run("get", "notifiers").out)
     assert "in use" in cluster.run("describe", "listener/machines").out
-    assert "not a lamp" in cluster.run("notify", "off", "ops").err
+    assert "not of type lamp" in cluster.run("notify", "off", "ops").err
     for server in ("n1", "n2", "n3"):
         cluster.remove(KEYS.session(server))
     assert cluster.run("delete", "notifier/ops").code == 0
-    assert "cannot send" not in cluster.run("status").out
+    assert "sending fails" not in cluster.run("status").out
 
 
 def test_new_kinds_wait_until_no_agent_of_the_first_release_runs(cluster: FakeCluster) -> None:

@@ -152,4 +152,4 @@ def test_an_agent_is_explained_by_the_servers(servers: FakeCluster) -> None:
     wrong = servers.run("explain", "resource/ocf:heartbeat:share.prot")
     assert (wrong.code, "did you mean 'port'?" in wrong.err) == (2, True)
     missing = servers.run("explain", "resource/ocf:heartbeat:none")
-    assert (missing.code, "no server has it" in missing.err) == (2, True)
+    assert (missing.code, "no server has this OCF agent" in missing.err) == (2, True)

@@ -141,7 +141,10 @@ def test_nothing_is_removed_unless_it_has_stopped(
     cluster: FakeCluster, answer: tuple[bool, str], code: int
 ) -> None:
     path = cluster.online().file("a.yaml", SITE)
-    assert "apply would refuse this:\n  group/web is" in cluster.run("diff", path, "--prune").out
+    assert (
+        "apply would refuse this change:\n  group/web is"
+        in cluster.run("diff", path, "--prune").out
+    )
     cluster.answers["stop"] = answer
     result = cluster.run("apply", path, "--prune", "--stop")
     assert (result.code, revisions(cluster)) == (code, 1)
@@ -245,5 +248,5 @@ def test_without_agents_a_plan_does_not_promise_that_nothing_stops(cluster: Fake
     assert json.loads(cluster.run("plan", "-f", file, "-o", "json").out)["interrupts"]
     cluster.remove(KEYS.group("web"))
     said = cluster.run("plan", "-f", file).out
-    assert "not known, because no agent has a session" in said
+    assert "not known, because no agent is connected to the store" in said
     assert "nothing that runs" not in said

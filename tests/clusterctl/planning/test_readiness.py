@@ -9,7 +9,7 @@ from tests.support.cli.fixtures import KEYS, FakeCluster, SteadyClock
 from tests.support.memory_store import MemoryStore
 from tests.support.planning.readiness_setup import APP, NEW, report
 
-SENTENCE = "web can't go to n2: /usr/bin/app is missing there (n1 has it)"
+SENTENCE = "web can't go to n2: /usr/bin/app is missing on that server (n1 has it)"
 
 
 @pytest.fixture
@@ -38,7 +38,7 @@ def test_status_and_describe_name_it(reported: FakeCluster) -> None:
 def test_it_is_another_sentence_where_the_group_runs(reported: FakeCluster) -> None:
     report(reported, "n1", APP)
     report(reported, "n2")
-    text = "web can't start again on n1: /usr/bin/app is missing there (n2 has it)"
+    text = "web can't start again on n1: /usr/bin/app is missing on that server (n2 has it)"
     assert text in reported.run("status").out
 
 
@@ -50,11 +50,14 @@ def test_old_reports_are_not_believed(reported: FakeCluster) -> None:
 @pytest.mark.parametrize(
     ("lack", "sentence"),
     [
-        (Lack(code="user", name="app"), "user app is missing there (n1 has it)"),
+        (Lack(code="user", name="app"), "user app is missing on that server (n1 has it)"),
         (Lack(code="port", name="127.0.0.1:80"), "another program listens on 127.0.0.1:80 there"),
-        (Lack(code="subnet", name="10.9.9.9"), "no interface there has a subnet that contains"),
+        (
+            Lack(code="subnet", name="10.9.9.9"),
+            "no interface on that server has a subnet that contains",
+        ),
         (Lack(code="other", name="app", detail="no answer"), "app: no answer"),
-        (Lack(code="of-tomorrow", name="x"), "of-tomorrow x is missing there (n1 has it)"),
+        (Lack(code="of-tomorrow", name="x"), "of-tomorrow x is missing on that server (n1 has it)"),
     ],
 )
 def test_each_lack_has_a_sentence(reported: FakeCluster, lack: Lack, sentence: str) -> None:
@@ -112,7 +115,7 @@ def test_a_server_that_does_not_answer_delays_an_apply_and_stops_nothing(
     answering(reported, n2=(APP,))
     result = reported.run("apply", "-f", reported.file("queue.yaml", NEW))
     assert result.code == 0
-    assert "web can't go to n2: /usr/bin/app is missing there [W0628]" in result.err
+    assert "web can't go to n2: /usr/bin/app is missing on that server [W0628]" in result.err
     text = "n1 did not report missing prerequisites within 0.2 s; "
     text += "clusterctl status will show them later"
     assert f"queue.yaml:4:1  warning: spec: {text} [W0629]" in result.err

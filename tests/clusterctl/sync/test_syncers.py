@@ -49,7 +49,7 @@ async def test_one_of_two_applies_and_the_other_does_not_bring_old_files_back(si
     assert await state_after_step(second) is SyncState.UNREADABLE
     assert [await state_after_step(one) for one in (first, second)] == [SyncState.SYNCED, None]
     await asyncio.gather(first.resign(), second.resign())
-    assert "no syncer runs" in await warnings(site)
+    assert "no syncer is running" in await warnings(site)
 
 
 async def test_a_suspension_stops_an_apply_that_is_on_its_way(site: Site) -> None:

@@ -187,7 +187,7 @@ def test_a_monitor_is_told_by_its_last_step() -> None:
     told = explain_monitor("watch", taken_over(monitor_status={("n2", "watch"): status}), events)
     assert told.because == ("no answer", "group web is not online")
     assert told.decided == "last step of its recovery: restart"
-    assert told.more == {"n2": "1 restarts, 0 failovers taken"}
+    assert told.more == {"n2": "1 restarts and 0 failovers so far"}
     assert [step.text for step in told.steps] == ["monitor watch is faulty: no answer"]
 
 

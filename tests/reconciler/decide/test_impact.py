@@ -124,5 +124,5 @@ def test_a_group_that_must_be_with_another_one_moves_to_it() -> None:
 def test_a_group_with_an_unreadable_record_is_not_taken_for_stopped() -> None:
     records = replace(running(*ALL), groups={}, unreadable=(KEYS.group("web"),))
     (impact,) = preview(records, specs(), specs(servers=["n3", "n2"]), WALL)
-    assert impact.text == "no forecast: this version cannot read the group's record"
+    assert impact.text == "effect unknown: this version cannot read the group's record"
     assert (impact.stops_on, impact.starts_on) == ("n1", None)

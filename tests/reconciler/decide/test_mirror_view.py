@@ -139,7 +139,7 @@ def hybrid(**said: dict[str, Any]) -> MirrorView:
 def test_of_a_hybrid_disk_only_the_current_servers_count() -> None:
     found = hybrid(n3={"isolated": True})
     assert found.state is MirrorState.ALONE
-    assert "n3: frozen as a snapshot" in found.reasons
+    assert "n3: this copy is frozen as a snapshot" in found.reasons
     assert found.next_command.endswith("--server n3")
     assert found.other is not None
     assert found.other.server == "n3"

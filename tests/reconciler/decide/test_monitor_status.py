@@ -37,7 +37,7 @@ def test_the_worst_word_wins(states: dict[str, str], worst: str) -> None:
 def test_old_green_of_a_server_without_a_session_is_not_green() -> None:
     view = monitor_view("m", records(gone="n1", n1=MonitorState.HEALTHY))
     assert view.state is MonitorState.UNKNOWN
-    assert view.to_json()["reasons"] == ["n1 has no session"]
+    assert view.to_json()["reasons"] == ["n1 has no store session"]
 
 
 def test_reasons_are_those_of_the_worst_and_green_needs_none() -> None:

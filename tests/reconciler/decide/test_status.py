@@ -71,7 +71,7 @@ def test_a_report_of_a_server_that_is_not_the_owner_never_counts() -> None:
 def test_an_owner_without_session_is_blocked_and_its_last_green_is_called_old() -> None:
     view = group_view("web", records(sessions={}), [("ip", "floating-ip")])
     assert view.phase is Phase.BLOCKED
-    assert "has no session" in view.reasons[0]
+    assert "has no store session" in view.reasons[0]
     assert any(reason.startswith("last report of n1: online") for reason in view.reasons)
     assert view.resources[0].state == "unknown"
 
@@ -155,7 +155,7 @@ def test_blocked_by_the_coordinator_overrules_and_keeps_all_reasons() -> None:
     view = group_view("web", records(sessions={}, verdicts={"web": verdict}))
     assert view.phase is Phase.BLOCKED
     assert view.reasons[0] == "BMC of n1 does not answer"
-    assert any("has no session" in reason for reason in view.reasons)
+    assert any("has no store session" in reason for reason in view.reasons)
     assert view.needs_person
     assert view.next_command == "clusterctl fence confirm n1"
 

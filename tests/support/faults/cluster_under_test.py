@@ -227,7 +227,7 @@ class ClusterUnderTest:
         def there() -> bool:
             answer = self.ctl("get", f"server/{server}", "-o", "json", check=False)
             reasons = [] if answer.status else json.loads(answer.out)[0]["status"]["reasons"]
-            return any(reason.startswith("no session") for reason in reasons)
+            return any(reason.startswith("has no store session") for reason in reasons)
 
         return self.eventually(there, f"the session of {server} ends")
 

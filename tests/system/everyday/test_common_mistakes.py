@@ -77,7 +77,8 @@ def test_a_program_that_is_removed_from_a_standby_is_named_before_it_is_needed(
     owner = cluster.owner("stock")
     standby, other = (server for server in cluster.servers if server != owner)
     cluster.on(standby, "rm", tool)
-    said = f"stock can't go to {standby}: {tool} is missing there ({owner} and {other} have it)"
+    holders = f"{owner} and {other} have it"
+    said = f"stock can't go to {standby}: {tool} is missing on that server ({holders})"
     cluster.eventually(lambda: said in cluster.ctl("status").out, said, 60.0)
     cluster.break_("power", owner, "off")
     cluster.wait_group(not_on=owner, name="stock")

@@ -67,7 +67,7 @@ def test_a_failover_waits_for_an_answer_or_its_deadline(cluster: EverydayCluster
 def test_a_lost_quorum_names_the_members_that_are_missing(cluster: EverydayCluster) -> None:
     def is_critical() -> bool:
         answer = cluster.ctl("status", "--check", check=False)
-        return answer.status == 2 and "none from" in answer.out
+        return answer.status == 2 and "unreachable:" in answer.out
 
     for member in ("n2/etcd", "n3/etcd"):
         cluster.break_("pause", member)

@@ -47,7 +47,8 @@ def test_a_lying_bmc_makes_no_second_owner(cluster: ClusterUnderTest) -> None:
     # nor does a person who believes the BMC
     assert _confirm(cluster, owner).status == 5
     cluster.eventually(
-        lambda: f"{owner} has a session" not in _confirm(cluster, owner).err, "the session ends"
+        lambda: f"{owner} still has a store session" not in _confirm(cluster, owner).err,
+        "the session ends",
     )
     refused = _confirm(cluster, owner)
     assert refused.status == 5

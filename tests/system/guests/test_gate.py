@@ -39,7 +39,7 @@ def test_a_volume_group_on_a_gated_disk_is_not_activated(alone: Guest) -> None:
 
     alone.run("tee", "/run/spec.yaml", stdin=SPEC)
     assert "written for 1 disk" in _gate(alone)
-    assert "nothing to change" in _gate(alone, "--check")
+    assert "no file needs to change" in _gate(alone, "--check")
     alone.shell("dmsetup remove vg0-lv0")
     alone.shell(APPEAR)
     assert not _has_volume(alone)

@@ -155,6 +155,6 @@ async def test_hiding_brings_back_no_password_that_was_changed_meanwhile(
         return await change(*args)
 
     monkeypatch.setattr(vault, "change", overtaken)
-    with pytest.raises(Failure, match="changed meanwhile"):
+    with pytest.raises(Failure, match="was just modified"):
         await hide_passwords(vault)
     assert await log_in(await world.client(), "ann") == 401

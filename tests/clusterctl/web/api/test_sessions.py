@@ -165,8 +165,8 @@ async def test_long_tokens_expire_and_are_swept(world: World) -> None:
 def test_commands_manage_users_and_tokens(two_groups: FakeCluster) -> None:
     for line, code, said in (
         ("user add ann --role operator --group wbe", 2, "did you mean 'web'"),
-        ("user add ann --role admin --group web", 2, "groups cannot limit"),
-        ("user add a/b", 2, "a name has"),
+        ("user add ann --role admin --group web", 2, "cannot be limited to groups"),
+        ("user add a/b", 2, "a name may have"),
         ("user add ann --group web", 0, "created"),
         ("user add ann", 4, "exists already"),
         ("user set ann --role editor", 0, "configured"),

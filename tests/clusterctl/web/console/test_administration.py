@@ -175,7 +175,7 @@ async def test_a_record_from_before_a_restore_is_not_shown_as_true(
     path = f"/act/mirror-discard?target={DISK}&to=n3"
     assert "is on n2" in (await admin.get(path)).text
     shop.put(KEYS.store_life, StoreLife(store_id="s", generation=1))
-    assert "not known which side" in (await admin.get(path)).text
+    assert "not known which copy" in (await admin.get(path)).text
 
 
 async def test_the_plan_knows_a_mirror_whose_source_is_not_chosen_yet(
