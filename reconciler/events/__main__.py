@@ -51,7 +51,7 @@ def _row(entry: EventType) -> str:
 
 def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog=COMMAND, description="Writes docs/reference/events.md.")
-    parser.add_argument("--check", action="store_true", help="write nothing; 1 when stale")
+    parser.add_argument("--check", action="store_true", help="write nothing; exit 1 if outdated")
     parser.add_argument("--file", type=Path, default=PAGE)
     chosen = parser.parse_args(arguments)
     file: Path = chosen.file

@@ -103,7 +103,7 @@ class StoreConsents:
             raise ConsentRefused(f"cannot read which format consents were used: {error}") from error
         (owned_at, ownership), (released_at, release), (stored_at, record) = owned, released, stored
         if not owns(state, ownership, release, epoch):
-            raise ConsentRefused(f"epoch {epoch} of group {group} is over")
+            raise ConsentRefused(f"this server no longer owns group {group} at epoch {epoch}")
         compares = (
             Unchanged(keys.group(group), owned_at),
             Unchanged(keys.release(group), released_at),

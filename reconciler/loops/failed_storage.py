@@ -40,6 +40,8 @@ async def kill_without_storage(
         elif since is None:
             since = clock.now()
         elif clock.now() - since >= GRACE_S:
-            await slot.kill(epoch, f"it did not stop within {GRACE_S:g} s after its storage failed")
+            await slot.kill(
+                epoch, f"the resource did not stop within {GRACE_S:g} s after its storage failed"
+            )
             since = None
         await clock.sleep(POLL_INTERVAL_S)

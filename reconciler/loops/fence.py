@@ -208,7 +208,7 @@ class FenceLoop:
         late_s = delay_s(state.specs, intent.victim) if state.specs else 0.0
         confirmed_at = state.clock.now() + late_s
         if not ends_all(report.boot_id, intent.covers, self._newest_boot(intent.victim)):
-            text = f"the device stopped boot {report.boot_id}, but the server may have booted again"
+            text = f"the device ended boot {report.boot_id}, but the server may have rebooted since"
             return FenceOutcome.FAILED, text, report.guid
         probe, member_answers = LocalProbe(), False
         if report.after is PowerState.OFF:
@@ -219,7 +219,7 @@ class FenceLoop:
         if probe.error:
             return (
                 FenceOutcome.FAILED,
-                f"cannot check whether its addresses still answer: {probe.error}",
+                f"cannot check whether the server's addresses still answer: {probe.error}",
                 report.guid,
             )
         outcome, detail = judge_power_off(

@@ -37,9 +37,9 @@ class GroupPause:
         if not self.is_on:
             return []
         if phase is not Phase.ONLINE and not self._here.slots:
-            return ["nothing of the group runs, and nothing is started during the pause"]
+            return ["no resource of the group is running, and none is started in maintenance mode"]
         return [
-            f"{name} is {slot.state.value}, and is left unchanged during the pause"
+            f"{name} is {slot.state.value}, and is left unchanged in maintenance mode"
             for name, slot in sorted(self._here.slots.items())
             if slot.state is not ResourceState.ACTIVE and not slot.is_left
         ]

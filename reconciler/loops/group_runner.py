@@ -455,7 +455,7 @@ class GroupRunner:
             slot.restarts += 1
         else:
             reason = f": {observation.reason}" if observation.reason else ""
-            self._fail(f"{name} is {observation.state.value} again and again{reason}")
+            self._fail(f"{name} is {observation.state.value} and has no restarts left{reason}")
             return True
         if is_storage(slot.resource):
             await self._stop_users(name)

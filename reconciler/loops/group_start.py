@@ -164,7 +164,7 @@ class GroupStart:
             slot = self._here.slots.get(needed)
             if slot is None or await self._is_usable(slot, want.epoch):
                 continue
-            reason = f"{needed} is not known to be active, and must start first"
+            reason = f"{needed} must start first, but is not known to be active"
             for name in with_dependents([needed], resources):
                 if name in chosen and name not in held:
                     held.add(name)
@@ -191,7 +191,7 @@ class GroupStart:
         state = (await driver.observe()).state
         if state not in (ResourceState.ACTIVE, ResourceState.UNKNOWN):
             name = slot.resource.metadata.name
-            raise PermitExpired(f"{name} is not known to be active, and must start first")
+            raise PermitExpired(f"{name} must start first, but is not known to be active")
         return runs and state is ResourceState.ACTIVE
 
     def _rest(

@@ -54,7 +54,7 @@ class LogsLoop:
                     async for batch in batches:
                         await self._send(name, batch, lease)
             except (OSError, ValueError) as error:
-                note = f"its reader failed: {error}"
+                note = f"the process that reads the logs failed: {error}"
             else:
                 return
         await self._send(name, LogBatch(note=note).to_bytes(), lease)

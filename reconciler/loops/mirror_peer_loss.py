@@ -17,7 +17,7 @@ from reconciler.loops.state import AgentState
 from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import Mirrors
 
-REASON = "its server has stopped sending heartbeats"
+REASON = "the other side's server has stopped sending heartbeats"
 
 
 class MirrorPeerLoss:

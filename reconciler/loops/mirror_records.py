@@ -114,7 +114,7 @@ class StoreMirrorRecords:
         state, ownership, release = self._state, seen.ownership, seen.release
         if not owns(state, ownership, release, epoch):
             owner = ownership.owner if ownership is not None else None
-            raise RecordLost(f"epoch {epoch} is over: {owner or 'nobody'} owns the group")
+            raise RecordLost(f"epoch {epoch} has ended: {owner or 'nobody'} owns the group")
         new = change(_current(seen.record))
         if new is None:
             raise RecordLost("the mirror's record does not allow this change")

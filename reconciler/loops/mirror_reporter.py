@@ -189,7 +189,9 @@ class MirrorReporter:
         if view is None:
             common["disk"] = ""
             why = self._mirrors.problem(name) if isinstance(self._mirrors, DiskBindings) else ""
-            return MirrorStatus(**common, engine=False, problem=why or "its engine does not run")
+            return MirrorStatus(
+                **common, engine=False, problem=why or "the mirror engine is not running"
+            )
         fields = side(view)
         if fields["as_of_wall"] is None:
             fields["as_of_wall"] = self._last_in_sync(name, view)
@@ -313,7 +315,7 @@ def unfit(view: EngineView) -> str:
     if header.isolated:
         return "this side is isolated as a snapshot"
     if order_is_lost(header, view.boot):
-        return "this side lost power while it followed an asynchronous mirror"
+        return "this side lost power while it was the secondary of an asynchronous mirror"
     return ""
 
 
@@ -353,17 +355,17 @@ def request(operation: Operation, name: str) -> Mapping[str, Any]:
 def result_text(operation: Operation, name: str, me: str) -> str:
     """Return a message that describes the result of an operator's mirror operation."""
     how = {
-        "full": "everything is copied again",
-        "checksum": "the differing blocks are copied again",
+        "full": "all data is being copied again",
+        "checksum": "the differing blocks are being copied again",
     }
     limit = f"limited to {format_size(operation.limit)}/s" if operation.limit else "unlimited"
     texts = {
-        KIND.MIRROR_RESYNC: how.get(operation.how, "the difference is copied"),
-        KIND.MIRROR_VERIFY: "both sides are compared",
-        KIND.MIRROR_LIMIT: f"copying of {name} is {limit}",
+        KIND.MIRROR_RESYNC: how.get(operation.how, "the changed blocks are being copied"),
+        KIND.MIRROR_VERIFY: "the two sides are being compared",
+        KIND.MIRROR_LIMIT: f"the resync rate of {name} is {limit}",
         KIND.MIRROR_ISOLATE: f"{me} is isolated as a snapshot of {name}",
         KIND.MIRROR_REJOIN: f"{me} is the secondary again",
         KIND.MIRROR_DISCARD: f"the data of {name} on {me} is discarded",
-        KIND.MIRROR_PROMOTE: f"{me} is ready to serve {name}",
+        KIND.MIRROR_PROMOTE: f"{me} is ready to become the primary of {name}",
     }
     return texts[operation.kind]

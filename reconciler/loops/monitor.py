@@ -195,7 +195,7 @@ class MonitorRun:
                 "warning": False,
                 "result": "",
                 "waiting": "",
-                "reason": f"{self._spec.companion} is not online here",
+                "reason": f"{self._spec.companion} is not online on this server",
                 "since_wall": self._state.clock.wall(),
             }
             self._publish(self.status.model_copy(update=update))

@@ -28,5 +28,5 @@ class Posts:
                 await wake.wait()
 
         if failure is None:
-            return Sample(True, "no external monitor has posted a failure", changed=changed)
+            return Sample(True, "no external monitor has reported a failure", changed=changed)
         return Sample(False, f"{failure.message} (posted by {failure.who})", changed=changed)

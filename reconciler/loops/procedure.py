@@ -61,7 +61,9 @@ class ProcedureLoop:
             except (StoreError, NotRead) as error:
                 state.events.emit("store_write_failed", error=str(error))
             except PermitExpired:
-                self._problem = "the command was not started, because the cluster has changed"
+                self._problem = (
+                    "the command was not started, because the cluster's state has changed"
+                )
             except HostError as error:
                 self._problem = str(error)
             await wait_for(state, self._wake, POLL_S)

@@ -239,7 +239,9 @@ class ReadinessLoop:
                 async with asyncio.timeout(TIMEOUT_S):
                     found = await self._checks.check(resource, mounted)
             except TimeoutError:
-                found = _other(name, f"it could not be checked within {TIMEOUT_S:g} s")
+                found = _other(
+                    name, f"the prerequisites could not be checked within {TIMEOUT_S:g} s"
+                )
             except ResourceError as error:
                 if not applied:
                     return None  # it may need something that is applied together with it

@@ -63,7 +63,7 @@ def must_end(state: AgentState, status: MonitorStatus, spec: MonitorSpec) -> str
         return ""
     groups = status.recovering_groups
     if who := preempted_by(snapshot, groups):
-        return f"it was preempted by {who}"
+        return f"the recovery was preempted by {who}"
     if not set(groups) <= set(groups_of(snapshot, spec)):
         return "the group left this server"
     return ""

@@ -135,7 +135,9 @@ class ResourceSlot:
                 await self.driver.deactivate(epoch)
                 observation = await self.observe()
                 if observation.state is not ResourceState.INACTIVE:
-                    text = f"still {observation.state.value} after its stop: {observation.reason}"
+                    text = (
+                        f"still {observation.state.value} after being stopped: {observation.reason}"
+                    )
                     raise ResourceError(text)
                 break
             except ResourceError as error:
@@ -224,7 +226,7 @@ class ResourceSlot:
         reason = f": {self.reason}" if self.reason else ""
         rule = self._rule.setting
         if self._drift.until < math.inf:
-            rule += f", it starts again at {clock_time(self._drift.until_wall)}"
+            rule += f"; it will be restarted at {clock_time(self._drift.until_wall)}"
         return f"{self.name} is {self.state.value}{reason} ({rule})"
 
     def is_reported(self, state: ResourceState) -> bool:

@@ -160,7 +160,7 @@ class SessionLoop:
         if (reason := doubt(snapshot)) is not None:
             return reason
         if left := left_from_before(snapshot):
-            return f"{', '.join(left)} still runs from before the store was restored"
+            return f"groups started before the store was restored still run here: {', '.join(left)}"
         return self._remember(snapshot, snapshot.revision, always=True)
 
     def _remember(self, snapshot: Snapshot, revision: int, *, always: bool = False) -> str | None:

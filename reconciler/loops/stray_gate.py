@@ -88,7 +88,7 @@ class StrayGate:
     async def _doubts(self, reports: list[StrayReport], missing: list[str]) -> dict[str, str]:
         """Return the standby servers that may be running the group, each with the reason."""
         doubts = {
-            report.server: f"{report.server} has not ruled out a stray instance since the pause"
+            report.server: f"{report.server} may still run a stray instance after maintenance"
             for report in reports
             if self._here.group in report.unverified
         }

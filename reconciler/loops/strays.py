@@ -274,13 +274,15 @@ class StrayLoop:
                 await spec.stop_stray(place, permit)
             self._trust.note_stop(name)
             left = await _find(spec, place)
-            reason = "it is still running after being stopped" if left and left.certain else ""
+            reason = (
+                "the stray instance still runs after being stopped" if left and left.certain else ""
+            )
             if reason and spec.stray_check_id and _managed_on(place):
                 self._trust.revoke(name, spec.stray_check_id)
         except PermitExpired:
             return True
         except Exception as error:  # noqa: BLE001 - whatever a type raises must not end the agent
-            reason = str(error) or "its stop timed out"
+            reason = str(error) or "stopping the stray instance timed out"
         if not reason:
             group.found.pop(name, None)
             self._emit("stray_stopped", resource, detail=found.detail)

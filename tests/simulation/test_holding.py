@@ -117,7 +117,11 @@ async def nothing_new_for_a_held_server(cluster: SimCluster) -> None:
     await until(cluster, lambda: runs_on(cluster, "n3"), "a on n3, not on n2")
     item = cluster.world.state.get(cluster.keys.verdict("a"))
     expect(item is None or Verdict.from_bytes(item.value).phase != "blocked", "not blocked")
-    expect("agent on hold" in str([c.reason for c in ownership(cluster).candidates]), "and why")
+    expect(
+        "its agent may be stopped (agent hold)"
+        in str([c.reason for c in ownership(cluster).candidates]),
+        "and why",
+    )
 
 
 STORIES: tuple[Story, ...] = (

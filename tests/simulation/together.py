@@ -63,7 +63,7 @@ async def apart_until_one_server_is_left(cluster: SimCluster) -> None:
     def waits() -> bool:
         found = verdict(cluster, "b")
         texts = found.reasons if found and found.phase is Phase.BLOCKED else ()
-        return any("must be apart from group a" in text for text in texts)
+        return any("must not share a server with group a" in text for text in texts)
 
     await until(cluster, waits, "b says why it does not run")
     moved = lambda: place(cluster, "a") != stays or place(cluster, "b") is not None  # noqa: E731
@@ -92,7 +92,7 @@ async def one_after_the_other(cluster: SimCluster) -> None:
     await ask(cluster, OperationKind.STOP, "group/b")
     await ask(cluster, OperationKind.STOP, "group/a")
     start = cluster.operate(OperationKind.START, "group/b")
-    waits = lambda: "waits for group a" in (operation(cluster, start) or NOTHING).result  # noqa: E731
+    waits = lambda: "waiting for group a" in (operation(cluster, start) or NOTHING).result  # noqa: E731
     await until(cluster, waits, "the request says what it waits for")
     await never(cluster, lambda: place(cluster, "b") is not None, "b without a", for_s=20.0)
     await ask(cluster, OperationKind.START, "group/a")

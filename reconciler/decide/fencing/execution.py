@@ -38,7 +38,7 @@ from reconciler.decide.servers.store_life import in_doubt
 from reconciler.decide.snapshot import LocalFence, Snapshot, Specs, Stored, StoreMember
 from specs.guid import same_guid
 
-NOT_SENT = "no power-off was sent"
+NOT_SENT = "no power-off command was sent"
 REPORTS_OFF = "the device reports power off"
 REPEATED_ASK_FACTOR = 4
 JUST_ASKED_S = 1.0
@@ -117,14 +117,14 @@ def needless(snapshot: Snapshot, intent: FenceIntent) -> str:
         used = why_in_use(snapshot, victim)
         return f"{NOT_SENT}: {used}" if used else ""
     if is_spared(snapshot, victim):
-        return f"{NOT_SENT}: {victim} is not fenced during the pause"
+        return f"{NOT_SENT}: {victim} is not fenced in maintenance mode"
     peer = snapshot.peers.peers.get(victim)
     if peer is None or peer.suspect or peer.silent or not can_judge(snapshot):
         return ""
     if intent.reason == FenceReason.SILENT:
-        return f"{NOT_SENT}: {victim} is heard again"
+        return f"{NOT_SENT}: heartbeats from {victim} have resumed"
     if intent.reason == FenceReason.DEAF and is_well(snapshot, victim):
-        return f"{NOT_SENT}: {victim} receives heartbeats again, or has answered"
+        return f"{NOT_SENT}: {victim} receives heartbeats again, or answered the liveness check"
     if intent.reason == FenceReason.DESERTED and is_back(snapshot, victim):
         return f"{NOT_SENT}: the agent of {victim} has reconnected to the store"
     return ""
@@ -247,7 +247,7 @@ def abandoned(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
     if unreadable(snapshot, keys.fence(intent.victim)) is not None:
         return (_closed(snapshot, keys, intent, _abandoned(intent)),)
     late = snapshot.now >= slot_end(slot)
-    before = "the fence request expired" if late else "it lost its session"
+    before = "the fence request expired" if late else "its store session ended"
     text = f"{intent.executor} did not report a result before {before}"
     done = LocalFence(FenceOutcome.FAILED, text)
     return _result(snapshot, keys, intent, done, _abandoned(intent))
@@ -324,13 +324,13 @@ def not_wanted(intent: FenceIntent, peers: PeersView, latest: float = float("inf
         return None
     if not peers.pulse_alive or peers.paused:
         why = (
-            f"this server's heartbeat daemon stalled, so {intent.victim} may have been heard since"
+            f"the local heartbeat daemon stalled and may have missed heartbeats of {intent.victim}"
         )
         return f"{NOT_SENT}: {why}"
     if not peer.suspect and not peer.silent:
-        return f"{NOT_SENT}: {intent.victim} is heard again"
+        return f"{NOT_SENT}: heartbeats from {intent.victim} have resumed"
     if peer.heard_at is not None and peer.heard_at > latest:
-        return f"{NOT_SENT}: the silence of {intent.victim} is within stallTolerance"
+        return f"{NOT_SENT}: {intent.victim} has been silent for less than stallTolerance"
     return None
 
 
@@ -361,22 +361,22 @@ def judge_power_off(
         return FenceOutcome.FAILED, f"the device reports {reported}, expected {expected_guid}"
     peer = peers.peers.get(victim)
     if peer is None or not peers.pulse_alive:
-        text = f"{REPORTS_OFF}, but this server cannot tell whether {victim} is silent"
+        text = f"{REPORTS_OFF}, but this server cannot check the heartbeats of {victim}"
         return FenceOutcome.FAILED, text
     if peer.heard_at is not None and peer.heard_at > confirmed_at:
         text = f"{REPORTS_OFF}, but {victim} still sends heartbeats"
         return FenceOutcome.CONTRADICTED, text
     if answered:
         address, mac = sorted(answered.items())[0]
-        text = f"{REPORTS_OFF}, but {address} still answers from {mac}"
+        text = f"{REPORTS_OFF}, but {address} still answers from MAC {mac}"
         return FenceOutcome.CONTRADICTED, text
     if member_answers:
-        text = f"{REPORTS_OFF}, but the store's member on {victim} still answers"
+        text = f"{REPORTS_OFF}, but the etcd member on {victim} still answers"
         return FenceOutcome.CONTRADICTED, text
     if not peer.silent:
-        text = f"{REPORTS_OFF}, but {victim} is not silent on every heartbeat path"
+        text = f"{REPORTS_OFF}, but the heartbeats of {victim} have not timed out on every path"
         return FenceOutcome.CONTRADICTED, text
     if not before_on and not identified:
-        text = f"the device was off before the command, and nothing proves that it is {victim}'s"
+        text = f"the power was already off, and the fence device is not known to control {victim}"
         return FenceOutcome.FAILED, text
     return FenceOutcome.CONFIRMED_OFF, "the device confirms power off"

@@ -360,7 +360,7 @@ def obstacle(snapshot: Snapshot, victim: str) -> Obstacle | None:
     answering = sum(_answers_now(snapshot, member) for member in others)
     if answering * 2 <= len(snapshot.store_members):
         text = f"fencing {victim} would lose the store's quorum"
-        return Obstacle(f"{text} (other members that answer: {answering})", passes=True)
+        return Obstacle(f"{text} (other etcd members responding: {answering})", passes=True)
     return None
 
 

@@ -53,7 +53,7 @@ def failover_clauses(
     }
     clauses = [first, why.get(report.proof, report.reason)]
     if len(single_copies) == 1:
-        clauses.append("its mirror has one copy")
+        clauses.append("its mirror has only one current copy")
     elif single_copies:
-        clauses.append(f"its mirrors {', '.join(single_copies)} have one copy")
+        clauses.append(f"its mirrors {', '.join(single_copies)} have only one current copy")
     return [clause for clause in clauses if clause]

@@ -47,7 +47,7 @@ OF_GROUPS = {
 def machine_obstacle(snapshot: Snapshot) -> str:
     """Explain why this server must not take a final action on itself; "" if it may."""
     if not session_proven(snapshot):
-        return "final actions need the store, and it has not confirmed this server's session"
+        return "a final action needs a valid store session, which this server does not have"
     if (pause := pause_on(snapshot, snapshot.me)) is not None:
         return pause_words(pause)
     return needed_here(snapshot) or limit_reached(snapshot)

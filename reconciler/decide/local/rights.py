@@ -91,11 +91,11 @@ def may_activate(snapshot: Snapshot, group: str, epoch: int) -> str | None:
     if not session_proven(snapshot):
         return "the store has not confirmed this server's session"
     if is_overdue(snapshot):
-        return "the store has not confirmed this server's session within the dead-man time"
+        return "this server's store session was not renewed within the dead-man timeout"
     if snapshot.reread_due:
         return "the store was unreachable, and its records have not been read again yet"
     if snapshot.peers.paused or snapshot.proof_at <= snapshot.stood_still_at:
-        return "this server was paused, so the store must confirm its session again"
+        return "this server stalled, so it must renew its store session first"
     if not snapshot.peers.pulse_alive:
         return "the heartbeat daemon is not running"
     if snapshot.peers.condemned:
@@ -108,7 +108,7 @@ def may_activate(snapshot: Snapshot, group: str, epoch: int) -> str | None:
     if (problem := doubt(snapshot)) is not None:
         return problem
     if epoch <= first_epoch(snapshot) and first_epoch(snapshot):
-        return f"epoch {epoch} is from before {RESTORED}"
+        return f"epoch {epoch} was granted before {RESTORED}"
     keys = Keys(snapshot.specs.cluster.metadata.name)
     needed = (keys.group(group), keys.release(group), keys.fence(snapshot.me), keys.fence_slot)
     if (problem := unreadable(snapshot, *needed)) is not None:
@@ -129,7 +129,7 @@ def may_activate(snapshot: Snapshot, group: str, epoch: int) -> str | None:
         return problem
     release = snapshot.releases.get(group)
     if release is not None and release.record.epoch >= epoch:
-        return f"epoch {epoch} has been released"
+        return f"this server has already released the group at epoch {epoch}"
     return None
 
 

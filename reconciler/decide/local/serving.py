@@ -24,7 +24,7 @@ def why_not_serving(snapshot: Snapshot, group: str) -> str | None:
     """Explain why the group's clients should not come here; None if they should."""
     local = snapshot.local_groups.get(group)
     if local is None or local.phase is not Phase.ONLINE:
-        return f"the group is {local.phase if local else Phase.OFFLINE} here"
+        return f"the group is {local.phase if local else Phase.OFFLINE} on this server"
     refused = may_activate(snapshot, group, local.epoch)
     return None if refused is None or _is_kept(snapshot, group, local.epoch) else refused
 

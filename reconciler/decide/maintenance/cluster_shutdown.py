@@ -119,7 +119,7 @@ def _power(progress: Progress) -> list[Write]:
     if procedure.result is not None:
         return progress.halt(procedure.result.problem)
     if late := sorted(set(procedure.boots) - set(procedure.begun)):
-        return progress.wait(f"the agent of {late[0]} has not confirmed yet")
+        return progress.wait(f"the agent of {late[0]} has not confirmed the shutdown yet")
     if any(map(progress.has_rebooted, procedure.boots)):
         return []  # the cold start has begun, maybe days later
     return progress.wait("the servers are still running")

@@ -26,7 +26,7 @@ def about_servers(snapshot: Snapshot, servers: Iterable[str]) -> Iterator[str]:
         if (where := standing(snapshot, server)) is not Standing.ONLINE:
             yield f"{server} is {where.value}"
         if any(m.server == server and m.answered_at is None for m in snapshot.store_members):
-            yield f"the store member on {server} does not answer"
+            yield f"the etcd member on {server} does not answer"
         for monitor in sorted(snapshot.specs.monitors):
             status = snapshot.monitor_status.get((server, monitor))
             if (
@@ -75,7 +75,7 @@ def about_quorum(snapshot: Snapshot, server: str) -> Iterator[str]:
     members, servers = snapshot.store_members, snapshot.specs.servers
     answering = sum(m.server != server and m.answered_at is not None for m in members)
     if answering * 2 <= len(members):
-        yield f"the store would lose its quorum without {server} (others that answer: {answering})"
+        yield f"the store would lose its quorum without {server} (other members up: {answering})"
     online = sum(name != server and standing(snapshot, name) is Standing.ONLINE for name in servers)
     if online * 2 <= len(servers):
         yield f"the other servers would have no majority without {server} (online: {online})"
@@ -85,7 +85,7 @@ def about_moves(snapshot: Snapshot, server: str) -> Iterator[str]:
     """Yield a message for each group on the server that no other server can take."""
     for group in leading_groups(snapshot, server):
         if not destinations(snapshot, group, server):
-            yield f"no other server can run group {group}; --stop-groups would stop it meanwhile"
+            yield f"no other server can run group {group}; use --stop-groups to stop it instead"
 
 
 def leading_groups(snapshot: Snapshot, server: str) -> list[str]:

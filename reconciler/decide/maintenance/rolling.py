@@ -140,7 +140,10 @@ def _drain(progress: Progress) -> list[Write]:
         return progress.note(passed_wall=0.0) if procedure.passed_wall else progress.wait(reason)
     if moved and procedure.kind is ProcedureKind.UPDATE:
         if not procedure.passed_wall:
-            return progress.note(passed_wall=snapshot.wall, reason="the moved groups are settling")
+            return progress.note(
+                passed_wall=snapshot.wall,
+                reason="waiting to see whether the moved groups stay healthy",
+            )
         if is_recent(procedure.passed_wall, procedure.settle_s, snapshot.wall):
             return []
     if not ending:
@@ -206,7 +209,7 @@ def _halt_and_undrain(progress: Progress, reason: str, *, retreat: bool = False)
         own = cordon.groups if cordon.procedure == procedure.id else ()
         back = {group: server for group in own if not followed(snapshot, group)}
     if back:
-        reason = f"{reason}; {server} was not updated and gets its groups back"
+        reason = f"{reason}; {server} was not updated, and its groups move back to it"
     anew: dict[str, object] = {
         "server": "",
         "boots": {},
@@ -276,9 +279,9 @@ def _power(progress: Progress) -> list[Write]:
     if server not in procedure.begun:
         return _wait_for_begin(progress)
     if procedure.reboot:
-        return progress.wait(f"{server} is not back yet")
+        return progress.wait(f"{server} has not rejoined the cluster yet")
     if standing(snapshot, server) not in (Standing.SILENT, Standing.OFFLINE, Standing.FENCED):
-        return progress.wait(f"{server} is still heard")
+        return progress.wait(f"{server} still sends heartbeats")
     until_boot = progress.drain(server, ending=True, this_boot=True)
     return [*until_boot, *progress.end(ProcedureState.DONE, done=(server,))]
 

@@ -87,7 +87,9 @@ def plan_returns(snapshot: Snapshot, keys: Keys, barrier: str | None) -> Iterato
             continue
         is_current = owned is not None and owned.record.epoch == stored.record.epoch
         if owned and owned.record.epoch < stored.record.epoch:
-            yield [_give_up(keys, stored, "the preceding move did not take place")]
+            yield [
+                _give_up(keys, stored, "the move that had to precede the move-back did not happen")
+            ]
         elif not is_current or group not in snapshot.specs.groups:
             yield [_end(keys, stored)]
         elif group in requested or pause_of_group(snapshot, group) is not None:
@@ -147,7 +149,7 @@ def _move(snapshot: Snapshot, keys: Keys, stored: Stored[WayBack]) -> list[Write
         return [_end(keys, stored)]
     obstacle = obstacle_to(snapshot, way)
     if snapshot.wall >= way.since_wall + GIVE_UP_S:
-        return [_give_up(keys, stored, obstacle or "its time is over")]
+        return [_give_up(keys, stored, obstacle or "the move-back timed out")]
     if obstacle:
         return []
     asked = {
@@ -170,7 +172,7 @@ def _start(snapshot: Snapshot, keys: Keys, stored: Stored[WayBack]) -> list[Writ
         is_early = session is not None and snapshot.now < session.seen_at + HOME_FIRST_S
         if is_early or choose(possible_servers(snapshot, way.group)) is None:
             return []
-    asked = {"to": to, "who": way.who, "why": "start after the shutdown of the cluster"}
+    asked = {"to": to, "who": way.who, "why": "restarting after a cluster shutdown"}
     return [request(snapshot, keys, OperationKind.START, way.group, **asked), _end(keys, stored)]
 
 

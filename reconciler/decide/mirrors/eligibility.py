@@ -73,9 +73,9 @@ def why_no_copy(snapshot: Snapshot, resource: Resource, server: str) -> str | No
         return None
     name = resource.metadata.name
     if Keys(snapshot.specs.cluster.metadata.name).mirror(name) in snapshot.unreadable:
-        return "this version cannot read the record of which servers have its data"
+        return "this version cannot read the record of the mirror's up-to-date servers"
     if is_unsettled(snapshot, name):
-        return "since the store was restored, it is not known which servers have its data"
+        return "the mirror's up-to-date servers are unknown since the store was restored"
     if is_undecided(snapshot, resource):
         return why_undecided(snapshot, resource)
     stored = snapshot.mirrors.get(name)

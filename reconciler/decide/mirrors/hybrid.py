@@ -95,7 +95,7 @@ def held_back(
         return problem
     site = pairing.site_of(server)
     if site is None:
-        return "not in a server group that has the disk"
+        return "the server is not in a server group that has the disk"
     other = owners.get(partner)
     if pairing.follows:
         free = by_operator and other is None
@@ -123,7 +123,7 @@ def _why_not_secondary(
         serving = last
     if pairing.site_of(serving) != site:
         return None
-    return f"server group {site} serves group {pairing.partner}, so it cannot be the secondary"
+    return f"server group {site} is the primary of {pairing.partner}, so it cannot be secondary"
 
 
 def is_over(snapshot: Snapshot, record: Ownership) -> bool:
@@ -152,7 +152,7 @@ def misplaced(snapshot: Snapshot, group: str, owner: str) -> str | None:
     is_up = status is not None and status.epoch == serving.epoch and status.phase is Phase.ONLINE
     if not is_up and not is_over(snapshot, serving):
         return None
-    return f"server group {site} now serves group {pairing.partner}"
+    return f"server group {site} is now the primary side of group {pairing.partner}"
 
 
 def followed(snapshot: Snapshot, group: str) -> str:

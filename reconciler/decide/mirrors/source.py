@@ -74,7 +74,7 @@ def _decide(snapshot: Snapshot, keys: Keys, resource: Resource) -> list[Write]:
             record = stored.record.model_copy(update={"resource": name, "servers": holders})
             return [
                 Write(keys.mirror(former), displaced, stored.mod_revision),
-                _write(snapshot, keys, resource, record, f"these are the disks of {former}"),
+                _write(snapshot, keys, resource, record, f"the disks belonged to mirror {former}"),
             ]
     sides = {server: status for server, status in reports.items() if status is not None}
     if len(sides) != 2:
@@ -128,7 +128,7 @@ def _by_reports(
     )
     known = {one for n in holders for one in (sides[n].generation, *sides[n].ancestors)}
     needed = {one.generation for one in claims} | {side.generation for side in sides.values()}
-    return (holders if needed <= known else ()), "it has the newest data generation"
+    return (holders if needed <= known else ()), "this side has the newest data generation"
 
 
 def _write(

@@ -36,7 +36,7 @@ def plan_cancels(snapshot: Snapshot, keys: Keys) -> CancelPlan:
         found = snapshot.operations.get(name)
         ended.add(request.id)
         if found is None or found.record.phase in CLOSED or name in ended:
-            text = f"there is no open operation {name}"
+            text = f"there is no pending or running operation {name}"
             writes.append(finish(snapshot, keys, stored, False, text))
             continue
         obstacle = why_not(snapshot, found.record)
@@ -69,7 +69,7 @@ def why_not(snapshot: Snapshot, operation: Operation) -> str | Advice | None:
     if operation.phase is OperationPhase.PENDING:
         return None
     if operation.kind is OperationKind.FENCE_DRILL:
-        return f"the fence drill of {name} has already begun; it ends by switching {name} on again"
+        return f"the fence drill of {name} has already begun; it ends by powering {name} on again"
     if operation.kind in GROUP_KINDS:
         stored = snapshot.ownerships.get(name)
         begun = stored is not None and stored.record.operation == operation.id

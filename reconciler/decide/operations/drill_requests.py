@@ -88,7 +88,11 @@ def drill_step(
         return _begin(case)
     if drill is None or drill.record.operation != stored.record.id or not drill.record.is_running:
         return finish(
-            snapshot, keys, stored, False, f"the record of this fence drill of {server} is gone"
+            snapshot,
+            keys,
+            stored,
+            False,
+            f"the record of this fence drill of {server} no longer exists",
         ), []
     if server not in snapshot.specs.servers:
         return case.ended(drill, drill.record.step, False, f"{server} was removed from the specs")
@@ -163,7 +167,7 @@ def _switching_off(case: _Case, drill: Stored[Drill]) -> tuple[Write | None, lis
     tried_at = fence.seen_at if fence else drill.seen_at
     if snapshot.now - max(drill.seen_at, tried_at) >= IDLE_S:
         found = obstacle(snapshot, server)
-        text = found.text if found is not None else f"no server tried to switch {server} off"
+        text = found.text if found is not None else f"no server tried to power off {server}"
         return case.ended(drill, DrillStep.OFF, False, text)
     return None, []
 
@@ -198,10 +202,10 @@ def _coming_back(case: _Case, drill: Stored[Drill]) -> tuple[Write | None, list[
         text = f"an operator asked to fence {server}{failed}"
         return case.ended(drill, DrillStep.ON, False, Advice(text, on))
     if gave_up(snapshot, server):
-        text = f"no fence device could switch {server} on{failed}"
+        text = f"no fence device could power on {server}{failed}"
         return case.ended(drill, DrillStep.ON, False, Advice(text, on))
     if snapshot.now - drill.seen_at >= RETURN_S:
-        text = f"{server} did not come back within {RETURN_S / 60:.0f} min{failed}"
+        text = f"{server} did not rejoin within {RETURN_S / 60:.0f} min{failed}"
         return case.ended(drill, DrillStep.BACK, False, Advice(text, on))
     return None, []
 
@@ -210,15 +214,15 @@ def _summarise(snapshot: Snapshot, drill: Drill) -> str:
     """Summarise a drill that passed."""
     fence = snapshot.fences[drill.server].record
     took = snapshot.wall - drill.began_wall
-    text = f"was switched off by fence level {drill.level} and was back after {took:.0f} s"
+    text = f"was powered off by fence level {drill.level} and rejoined after {took:.0f} s"
     if fence.attempt > 1:
-        text += f", but only attempt {fence.attempt} worked"
+        text += f", but fencing took {fence.attempt} attempts"
     if says_nothing(drill.guid):
         return f"{text}; its fence device reports no GUID"
     fits = same_guid(drill.guid, drill.uuid) if drill.uuid else False
     if fits:
         return f"{text}; its fence device reports the machine's own GUID"
-    return f"{text}; the GUID of its fence device now identifies {drill.server}"
+    return f"{text}; the GUID of its fence device is now recorded as belonging to {drill.server}"
 
 
 def _is_here(snapshot: Snapshot, server: str) -> bool:

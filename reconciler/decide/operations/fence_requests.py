@@ -42,7 +42,7 @@ def fence_step(snapshot: Snapshot, keys: Keys, stored: Stored[Operation]) -> Wri
         text = f"{victim}: {fence.record.detail}"
         if not fence.record.proves_off:
             return finish(snapshot, keys, stored, False, text)
-        text = f"{text}; {victim} stays off until you switch it on"
+        text = f"{text}; {victim} stays off until you power it on"
         return finish(snapshot, keys, stored, True, Advice(text, f"clusterctl fence on {victim}"))
     return None
 
@@ -65,7 +65,7 @@ def confirm_step(
         text = f"no confirmation needed: no group is waiting for {victim} to be off"
         return finish(snapshot, keys, stored, False, text), (), ()
     if operation.boot_id not in boots:
-        text = f"{victim} has started again in the meantime"
+        text = f"{victim} has rebooted in the meantime"
         advice = Advice(text, f"clusterctl get server/{victim}")
         return finish(snapshot, keys, stored, False, advice), (), ()
     heard = _why_not_silent(snapshot, victim)
@@ -124,7 +124,7 @@ def _why_not_off(snapshot: Snapshot, victim: str, probe: LocalProbe) -> str | No
         address, mac = sorted(probe.answered.items())[0]
         return f"{victim} is not off: its address {address} still answers from {mac}"
     if member_runs_on(victim, snapshot.store_members):
-        return f"{victim} is not off: its member of the store answered a moment ago"
+        return f"{victim} is not off: its etcd member answered a moment ago"
     return None
 
 
@@ -135,9 +135,7 @@ def _why_not_silent(snapshot: Snapshot, victim: str) -> str | None:
     if victim not in snapshot.specs.servers:
         return None  # its heartbeats are no longer watched; its session and addresses are checked
     if not can_judge(snapshot):
-        return (
-            f"{snapshot.me} was stalled itself and cannot tell which servers are silent; try again"
-        )
+        return f"{snapshot.me} has just stalled and may have missed heartbeats; try again"
     peer = snapshot.peers.peers.get(victim)
     if peer is None:
         return f"the heartbeat daemon of {snapshot.me} does not monitor {victim} yet; try again"

@@ -87,8 +87,8 @@ def mirror_step(snapshot: Snapshot, keys: Keys, operation: Operation) -> MirrorS
         return _progress(snapshot, keys, operation, resource)
     to = _owner(snapshot, group) if operation.kind in BY_OWNER else operation.to
     if to is None:
-        serve = f"no server serves {name}: group {group} is not running"
-        return _refused(serve if operation.kind in BY_OWNER else "name the server with --server")
+        serve = f"mirror {name} has no primary: group {group} is not running"
+        return _refused(serve if operation.kind in BY_OWNER else "specify the server with --server")
     if to not in listed:
         return _refused(f"{to} has no copy of {name}, only {' and '.join(listed)} have one")
     refusal = _why_not(snapshot, operation, resource, to)
@@ -121,9 +121,9 @@ def _why_not(
     name, group = resource.metadata.name, resource.spec.group
     if group in snapshot.specs.pairings and (has := holder(snapshot, group, to)) != to:
         if has is not None:
-            return f"{has} now uses the disk that it shares with {to}; name {has} instead"
+            return f"{has} now uses the disk that it shares with {to}; specify {has} instead"
         move = f"clusterctl move group/{group}{STANDBY_SUFFIX} --to {to}"
-        text = f"no server uses the disk of {to} now; while {name} is stopped, open it with"
+        text = f"the disk of {to} is not in use; to access it while {name} is stopped, run"
         return Advice(text, move)
     serves = _owner(snapshot, group) == to
     if operation.kind is OperationKind.MIRROR_ISOLATE:
@@ -131,7 +131,7 @@ def _why_not(
             return (
                 f"a side of a mirror can be isolated for at most {MAX_ISOLATION_S / 86400:.0f} days"
             )
-        return f"{to} serves {name}; isolate the other side" if serves else None
+        return f"{to} is the primary of {name}; isolate the other side" if serves else None
     if operation.kind in (OperationKind.MIRROR_RESYNC, OperationKind.MIRROR_VERIFY):
         return _isolated(snapshot, resource)
     if operation.kind is OperationKind.MIRROR_DISCARD:
@@ -161,7 +161,7 @@ def _why_not_discard(snapshot: Snapshot, resource: Resource, to: str, serves: bo
     if is_undecided(snapshot, resource):
         return _why_not_choose_other(snapshot, resource, to)
     if serves:
-        return f"{to} serves {name}, so its data cannot be discarded; discard the other side"
+        return f"{to} is the primary of {name}; only the secondary's data can be discarded"
     known = stored is not None and not is_unsettled(snapshot, name)
     holders = stored.record.servers if stored is not None and known else ()
     if holders == (side_of(snapshot, resource, to),):
@@ -197,7 +197,7 @@ def _why_not_promote(snapshot: Snapshot, resource: Resource, to: str) -> str | A
     undecided = is_undecided(snapshot, resource)
     unsettled = undecided or is_unsettled(snapshot, name)
     if stored is None and not unsettled:
-        return Advice(f"{name} has never been served", f"clusterctl start group/{group}")
+        return Advice(f"mirror {name} has never had a primary", f"clusterctl start group/{group}")
     holders = () if stored is None or unsettled else stored.record.servers
     for server in _sides(snapshot, resource):
         status = mirror_status(snapshot, server, name)
@@ -217,9 +217,9 @@ def _why_not_promote(snapshot: Snapshot, resource: Resource, to: str) -> str | A
 
 def _why_not_this_side(status: MirrorStatus | None, to: str) -> str | None:
     if status is None or not status.engine:
-        return f"the mirror engine on {to} does not report its data"
+        return f"the mirror engine on {to} has not reported the state of its disk"
     if status.fresh:
-        return f"{to} has never received a copy"
+        return f"{to} has never received a copy of the data"
     if not status.consistent:
         return f"{to} has an incomplete copy, which cannot be used"
     return None
@@ -253,7 +253,9 @@ def _progress(
 def _promoted(snapshot: Snapshot, resource: Resource, to: str) -> str:
     stored = snapshot.mirrors.get(resource.metadata.name)
     lost = " and ".join(stored.record.servers) if stored else "the other side"
-    return f"{to} may now serve {resource.metadata.name}; data that only {lost} had is discarded"
+    return (
+        f"{to} may be primary of {resource.metadata.name}; data that only {lost} had is discarded"
+    )
 
 
 def _forced(

@@ -223,7 +223,7 @@ def _refusal(
     leader = snapshot.specs.relations.leader.get(name, "")
     for group in filter(None, (name, leader)) if operation.to else ():
         if operation.to not in snapshot.specs.servers_of(group):
-            why = f"it is not among the servers of group {group}"
+            why = f"it is not in the server list of group {group}"
             return False, f"{operation.to} cannot run group {name} ({why})"
     asked = [c for c in found if c.server != left and operation.to in (None, c.server)]
     said = "; ".join(f"{c.server}: {c.reason}" for c in asked)

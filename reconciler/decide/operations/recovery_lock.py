@@ -44,7 +44,7 @@ def recovery_of(snapshot: Snapshot, group: str) -> str:
         return ""
     for (server, monitor), status in sorted(snapshot.monitor_status.items()):
         if server == owner and status.recovering and group in status.recovering_groups:
-            return f"waits: monitor {monitor} is recovering group {group} ({status.recovering})"
+            return f"waiting while monitor {monitor} recovers group {group} ({status.recovering})"
     return ""
 
 

@@ -275,5 +275,5 @@ def quiet(case: GroupCase) -> Verdict | None:
     """
     waits = why_withheld(case.record) if case.record is not None else ()
     if lost := repeated_losses(case.failures, case.snapshot.wall):
-        waits = (*waits, f"its server was lost {lost} times within a minute of starting the group")
+        waits = (*waits, f"{lost} times, a server was lost within a minute of starting the group")
     return verdict_of(case, Phase.ONLINE, waits) if case.failures or waits else None

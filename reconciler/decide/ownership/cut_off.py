@@ -147,13 +147,15 @@ def with_cut_addresses(case: GroupCase, plan: GroupPlan) -> GroupPlan:
 
 def _why_it_stays(case: GroupCase) -> str:
     if pause_of_group(case.snapshot, case.name) is not None:
-        return "the group is not moved during the pause"
+        return "the group is not moved in maintenance mode"
     if not addresses.moves_by_itself(case.snapshot, case.name):
-        return "the group stays, because its failover is manual"
+        return "the group is not moved, because its failover is manual"
     best = choose(_candidates(case))
     if best is not None and _may_lose_writes(case, best.server):
-        return "the group stays, because its mirror is asynchronous and its agent is not upgraded"
-    return "the group stays until a server that is reachable by clients can run it"
+        return (
+            "the group is not moved: with an older agent, its asynchronous mirror may lose writes"
+        )
+    return "the group is not moved until a server that clients can reach is able to run it"
 
 
 def cut_off_event(group: str, old: Verdict | None, new: Verdict | None) -> Reason | None:

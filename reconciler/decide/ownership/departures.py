@@ -42,7 +42,7 @@ def splits(snapshot: Snapshot, group: str, target: str) -> str | None:
     here = followers_on(snapshot, group, _owner(snapshot, group))
     for other in here:
         if lack := lacking(snapshot, other).get(target):
-            return f"group {other} must be with it, but {target} is not ready to run it: {lack}"
+            return f"{target} is not ready to run the colocated group {other}: {lack}"
     return left_behind(snapshot, group, target, _stored_places(snapshot), here) if here else None
 
 

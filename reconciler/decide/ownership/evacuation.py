@@ -35,14 +35,16 @@ def evacuation(case: GroupCase, record: Ownership) -> Cause | GroupPlan | None:
     best = choose(found)
     text = f"{owner} is unhealthy ({illness})"
     if best is None or not _is_better(case, best.server):
-        stays = "no healthy server can run it"
+        stays = "no healthy server can run the group"
     elif case.spec.failover.mode not in ("auto", "dynamic"):
         stays = "its failover needs an operator's approval"
     elif rests:
-        stays = f"it is not evacuated again before {clock_time(record.since_wall + REST_S)}"
+        stays = (
+            f"its next evacuation is not allowed before {clock_time(record.since_wall + REST_S)}"
+        )
     else:
         return Cause(text, CauseCode.UNHEALTHY)
-    reasons = (f"{text}; the group stays, because {stays}",)
+    reasons = (f"{text}; the group is not moved, because {stays}",)
     return GroupPlan(verdict=verdict_of(case, Phase.ONLINE, reasons, found))
 
 

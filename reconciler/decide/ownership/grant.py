@@ -115,7 +115,9 @@ def start_unowned(case: GroupCase, record: Ownership) -> GroupPlan:
     if _is_given_up(case) and case.spec.failover.retry == "manual":
         return GroupPlan(verdict=unowned_verdict(case, record))
     # The cause is not carried over: if the group fails after being applied again, that counts.
-    cause = Cause("the group was applied again") if deleted else record.because.or_else("start")
+    cause = (
+        Cause("the deleted group was re-created") if deleted else record.because.or_else("start")
+    )
     return grant(case, record, record.proof, cause)
 
 
@@ -135,7 +137,7 @@ def take_over(case: GroupCase, record: Ownership, proof: Proof) -> GroupPlan:
     failure = _own_failure(case, record)
     if failure is not None and _is_given_up(case):
         times = len(case.failures)
-        often = f"failed {times} times, last" if times > 1 else "failed"
+        often = f"failed {times} times, most recently" if times > 1 else "failed"
         text = f"{often} on {failure.server}: {failure.reason}"
         stop = case.spec.final_action == "stop-group"
         return park(case, record, Cause(text), wanted=Wanted.OFFLINE if stop else Wanted.ONLINE)
@@ -162,7 +164,9 @@ def _takeover_cause(case: GroupCase, record: Ownership, proof: Proof) -> Cause:
     if proof is Proof.CONFIRMED:
         return Cause(f"an operator confirmed that {owner} is off")
     if proof is Proof.NONE:
-        return Cause(f"{owner} is gone but not proven stopped; the group accepts proof 'none'")
+        return Cause(
+            f"{owner} is unreachable but not proven stopped; the group accepts proof 'none'"
+        )
     if proof is Proof.EXPIRED:
         return Cause(f"{owner}'s watchdog deadline has passed, so {owner} has stopped")
     release = case.snapshot.releases.get(case.name)
@@ -199,7 +203,9 @@ def grant(
     if (later := _not_yet(case, cause, choice)) is not None:
         return later
     if without := started_without(snapshot, case.name):
-        cause = replace(cause, text=f"{cause.text}; without {without}, which is not online")
+        cause = replace(
+            cause, text=f"{cause.text}; starting without {without}, which is not online"
+        )
     withheld = withheld_for(snapshot, record, chosen.server)
     new = Ownership(
         group=case.name,
@@ -389,7 +395,7 @@ def _wait_for_next_try(case: GroupCase, cause: Cause, choice: _Choice) -> GroupP
     """Report that the group failed and when it is retried. `clear` makes the retry immediate."""
     wait_s = choice.due_wall - case.snapshot.wall
     phase = Phase.FAILED if _is_given_up(case) else Phase.BLOCKED
-    at = f"the next try is at {clock_time(choice.due_wall)}"
+    at = f"the next attempt is at {clock_time(choice.due_wall)}"
     clear = f"clusterctl clear group/{case.name}"
     verdict = verdict_of(case, phase, (cause.text, at), choice.found, clear, choice.due_wall)
     return GroupPlan(verdict=verdict, wake_at=case.snapshot.now + wait_s)

@@ -86,7 +86,7 @@ def hand_over(snapshot: Snapshot, keys: Keys, group: str) -> Write | None:
         epoch=epoch,
         previous_owner=snapshot.me,
         proof=Proof.RELEASED.value,
-        reason=f"{record.cause}; it keeps running there",
+        reason=f"{record.cause}; the group was live-migrated without a stop",
         candidates=[f"{to}: the group was live-migrated there"],
     )
     new = record.model_copy(update=changes)

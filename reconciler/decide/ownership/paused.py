@@ -37,13 +37,17 @@ def unless_paused(case: GroupCase, plan: GroupPlan) -> GroupPlan:
     is_running, owner = runs(snapshot, case.name), case.owner or ""
     is_silent = is_running and standing(snapshot, owner) in (Standing.SILENT, Standing.OFFLINE)
     if is_silent and is_spared(snapshot, owner):
-        return _blocked(case, pause, f"{owner} is silent, and is not fenced during the pause")
+        return _blocked(
+            case, pause, f"{owner} sends no heartbeats, but is not fenced in maintenance mode"
+        )
     if write is None:
         return replace(plan, leaves=False)
     if is_running:
         return GroupPlan(verdict=quiet(case))
     return _blocked(
-        case, pause, "the group is not running on any server, and is not started during the pause"
+        case,
+        pause,
+        "the group is not running on any server, and is not started in maintenance mode",
     )
 
 

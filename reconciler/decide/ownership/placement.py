@@ -127,9 +127,9 @@ def _unavailable(snapshot: Snapshot, server: str, *, despite_drain: bool) -> str
     if named_in_slot(snapshot, server):
         return "being fenced"
     if (hold := hold_of(snapshot, server)) is not None:
-        return f"agent on hold until {clock_time(hold.until_wall)}"
+        return f"its agent may be stopped (agent hold) until {clock_time(hold.until_wall)}"
     if not despite_drain and (cordon := cordon_of(snapshot, server)) is not None:
-        return "takes no groups until its next boot" if cordon.boot_id else "drained"
+        return "drained until its next boot" if cordon.boot_id else "drained"
     if server == snapshot.me and not snapshot.peers.pulse_alive:
         return "heartbeat daemon not running"
     where = standing(snapshot, server)
@@ -144,7 +144,7 @@ def _unavailable(snapshot: Snapshot, server: str, *, despite_drain: bool) -> str
         and peer.boot_id is not None
         and peer.boot_id != session.record.boot_id
     ):
-        return "restarted, no session yet"
+        return "rebooted, and has no store session yet"
     return None
 
 
@@ -258,8 +258,10 @@ class _Choice:
                 f"but {faulty}" if faulty else "",
                 f"but unhealthy ({illness})" if illness and not faulty else "",
                 *(f"but {drawback}" for drawback in against),
-                f"but shared with group {shared}" if shared else "",
-                "but not updated yet" if awaits_update(snapshot, server) else "",
+                f"but it also runs group {shared}" if shared else "",
+                "but the rolling update has not reached it yet"
+                if awaits_update(snapshot, server)
+                else "",
             )
             if text
         )

@@ -258,7 +258,7 @@ def _stuck(case: GroupCase, record: Ownership) -> Verdict | None:
     if status is None or status.epoch != record.epoch or not status.stuck:
         return None
     text = f"{record.owner} cannot stop the group: {status.stuck}"
-    again = f"{record.owner} keeps trying to stop it"
+    again = f"{record.owner} keeps trying to stop the group"
     return verdict_of(case, Phase.BLOCKED, (text, again), (), f"clusterctl fence {record.owner}")
 
 
@@ -297,7 +297,7 @@ def _leave(case: GroupCase, record: Ownership) -> GroupPlan:
     )
     targets = [one.server for one in others if one.eligible]
     if not targets and (leader := _leaves_first(case, owner)):
-        text = f"{owner} is drained; the group follows group {leader}, which leaves first"
+        text = f"{owner} is drained; the group is colocated with group {leader}, which moves first"
         return GroupPlan(verdict=verdict_of(case, Phase.ONLINE, (text,), others))
     if not ends and not set(targets) - _taken_by_rivals(case):
         text = Cause.drained("no other server can run the group").text
@@ -424,7 +424,7 @@ def _owned_by_healthy(case: GroupCase, record: Ownership) -> GroupPlan:
     if (elsewhere := misplaced(snapshot, case.name, owner)) is not None:
         return _hand_over(case, record, Cause(elsewhere))
     if (leader := _awaited_by(case, owner)) is not None:
-        cause = Cause(f"group {leader} leaves {owner} after this group")
+        cause = Cause(f"this group must stop before group {leader} leaves {owner}")
         return _hand_over(case, record, cause, must=True)
     if (beside := _to_its_group(case, record)) is not None:
         return beside

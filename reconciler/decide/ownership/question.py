@@ -29,7 +29,7 @@ def ask(
     default = "fails over" if goes_on else "stays stopped"
     question = (
         f"fail over to {target}? yes: {yes}, no: {no}",
-        f"without an answer by {clock_time(end_wall)} the group {default}",
+        f"if nobody answers by {clock_time(end_wall)}, the group {default}",
     )
     reasons = (cause.text, *question)
     verdict = verdict_of(case, Phase.BLOCKED, reasons, found, yes, end_wall if goes_on else 0.0)

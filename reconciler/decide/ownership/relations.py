@@ -73,12 +73,12 @@ def ruled_out(snapshot: Snapshot, group: str, server: str, places: Places) -> st
     leader = relations.leader.get(group)
     there = places.on.get(leader) if leader else None
     if there is not None and leader in places.leaving:
-        return f"must be with group {leader}, which is leaving {there}"
+        return f"the group must run with group {leader}, which is leaving {there}"
     if there not in (None, server):
-        return f"must be with group {leader}, which is on {there}"
+        return f"the group must run with group {leader}, which is on {there}"
     for other, required in relations.apart.get(group, {}).items():
         if required and places.on.get(other) == server:
-            return f"must be apart from group {other}, which is there"
+            return f"the group must not share a server with group {other}, which is there"
     return None
 
 
@@ -94,13 +94,13 @@ def left_behind(
         if not _is_wanted(snapshot, other):
             continue
         if server not in snapshot.specs.servers_of(other):
-            return f"group {other} must be with it and may not run there"
+            return f"the colocated group {other} may not run there"
         for rival in incompatible(snapshot, other):
             if places.on.get(rival) == server:
-                return f"group {other} must be with it, but apart from group {rival}"
+                return f"the colocated group {other} must not share a server with group {rival}"
         lacking = missing_copies(snapshot, other, (server,)).get(server)
         if lacking is not None:
-            return f"group {other} must be with it and cannot run there: {lacking}"
+            return f"the colocated group {other} cannot run there: {lacking}"
     return None
 
 
@@ -150,10 +150,10 @@ def misplaced_beside(snapshot: Snapshot, group: str, places: Places) -> str | No
     leader = relations.leader.get(group, "")
     there = places.on.get(leader, owner)
     if there != owner and leader not in places.leaving and online_on(snapshot, leader) == there:
-        return f"must be with group {leader}, which is on {there}"
+        return f"the group must run with group {leader}, which is on {there}"
     for other, required in relations.apart.get(group, {}).items():
         if required and places.on.get(other) == owner and other not in places.leaving:
-            return f"must be apart from group {other}, which is on {owner}, too"
+            return f"the group must not share a server with group {other}, which is also on {owner}"
     return None
 
 

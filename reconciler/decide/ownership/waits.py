@@ -41,13 +41,13 @@ class _Wording:
     stays: str
 
     def say(self, group: str, since_wall: float, end_wall: float, goes_on: bool) -> str:
-        text = f"waits for group {group} {self.wanted}, since {clock_time(since_wall)}"
+        text = f"waiting for group {group} {self.wanted} since {clock_time(since_wall)}"
         if not end_wall:
-            return f"{text}, longer than its timeout"
+            return f"{text}; the wait has timed out"
         return f"{text}; at {clock_time(end_wall)} it {self.goes_on if goes_on else self.stays}"
 
 
-_START = _Wording("to be online", "starts anyway", "counts as blocked")
+_START = _Wording("to be online", "starts anyway", "is reported as blocked")
 _STOP = _Wording("to stop", "stops anyway", "keeps running, and the request fails")
 _LEAVE = _Wording("to stop", "leaves anyway", "keeps waiting")
 

@@ -47,8 +47,8 @@ def stopped_with(record: Ownership, withheld: tuple[Withheld, ...]) -> tuple[str
 def why_withheld(record: Ownership) -> tuple[str, ...]:
     """Return a message for each resource that must not start because it may be active elsewhere."""
     return tuple(
-        f"{each.resource} waits: it may be partly started on {each.server}, which cannot stop it; "
-        f"correct its spec or restart {each.server}"
+        f"{each.resource} cannot start: it may be partly active on {each.server}, "
+        f"which cannot stop it; correct its spec or restart {each.server}"
         for each in record.withheld
     )
 

@@ -60,7 +60,9 @@ def drain_end_words(cordon: Cordon) -> str:
     """Return a clause that tells when and how the drain ends; "" if nothing is planned."""
     until = f" until {date_and_time(cordon.until_wall)}" if cordon.until_wall else ""
     returns = cordon.move_back and cordon.groups
-    return until + (f"; afterwards it gets back {', '.join(cordon.groups)}" if returns else "")
+    return until + (
+        f"; afterwards these groups move back: {', '.join(cordon.groups)}" if returns else ""
+    )
 
 
 class WayBack(Record):

@@ -37,7 +37,7 @@ class MirrorCheck(Record):
         if self.ended != "done":
             return f"ended early ({self.ended})" if self.ended else "in progress"
         if self.different == 0:
-            return "both sides are equal"
+            return "both sides are identical"
         size = format_size(self.part)
         number = size.rstrip("BKMGTi")
         parts, differ = ("part", "differs") if self.different == 1 else ("parts", "differ")

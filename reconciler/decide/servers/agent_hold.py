@@ -67,7 +67,7 @@ def hold_step(
             return None, None
         return (True, f"the agent of {server} may be stopped until {_until(stored.record)}"), None
     if operation.phase != "pending":
-        return (False, f"the hold of {server} ended before it took effect"), None
+        return (False, f"the agent hold on {server} ended before it took effect"), None
     refusal = _refusal(snapshot, operation, server, stored)
     if refusal is not None:
         return (False, refusal), None
@@ -92,14 +92,14 @@ def _refusal(
     snapshot: Snapshot, operation: Operation, server: str, stored: Stored[Hold] | None
 ) -> str | Advice | None:
     if not 0 < (operation.for_s or 0.0) <= MAX_HOLD_S:
-        return (
-            f"a hold can last at most {MAX_HOLD_S / 3600:.0f} h; request another one when it ends"
-        )
+        return f"an agent hold can last at most {MAX_HOLD_S / 3600:.0f} h; repeat it when it ends"
     if stored is not None and not stored.record.released:
         text = f"the agent of {server} is already on hold until {_until(stored.record)}"
         return Advice(text, f"clusterctl agent release --server {server}")
     if standing(snapshot, server) is not Standing.ONLINE:
-        return f"{server} is {standing(snapshot, server).value}, but a hold needs it online"
+        return (
+            f"{server} is {standing(snapshot, server).value}, but must be online for an agent hold"
+        )
     stopping = [
         name
         for name, own in sorted(snapshot.ownerships.items())
@@ -119,7 +119,7 @@ def _release_step(
     if stored is None:
         return (True, f"the agent of {server} is not on hold"), None
     if session_of(snapshot, server) is None:
-        text = f"the hold ends when the agent of {server} is back, or at {_until(stored.record)}"
+        text = f"the hold ends when the agent of {server} runs again, or at {_until(stored.record)}"
         write = None if stored.record.released else _released(keys, server, stored)
         return (True, text), write
     return None, None if stored.record.released else _released(keys, server, stored)
@@ -141,7 +141,11 @@ def end_of_holds(snapshot: Snapshot, keys: Keys) -> list[Write]:
             keys.hold(name),
             None,
             stored.mod_revision,
-            Reason.of("server_hold_ended", server=name, reason="that boot of the server has ended"),
+            Reason.of(
+                "server_hold_ended",
+                server=name,
+                reason="the server was rebooted, fenced or removed",
+            ),
         )
         for name, stored in sorted(snapshot.holds.items())
         if _other_boot(snapshot, stored.record) or name not in snapshot.specs.servers
@@ -169,7 +173,7 @@ def plan_own_hold(snapshot: Snapshot, keys: Keys) -> tuple[tuple[Write, ...], tu
     if record.released or remaining <= 0 or (known and snapshot.now >= pulse.stretched_until):
         if known and snapshot.now < pulse.stretched_until:
             return (), (StretchDeadline(record.id, 0.0),)
-        reason = "released" if record.released else "its time is up"
+        reason = "released" if record.released else "the agent hold expired"
         ended = Reason.of("server_hold_ended", server=snapshot.me, reason=reason)
         return (Write(keys.hold(snapshot.me), None, stored.mod_revision, ended),), ()
     if not known:

@@ -155,7 +155,7 @@ def drain_result(snapshot: Snapshot, server: str) -> tuple[bool, str] | None:
         end = drain_end_words(cordon) if cordon else ""
         return True, f"{server} runs no groups and accepts no new ones{end}"
     if session is None:
-        return False, f"{server} has no session and still owns {', '.join(left)}"
+        return False, f"{server} has no store session and still owns {', '.join(left)}"
     verdicts = [snapshot.verdicts.get(name) for name in left]
     stuck = [v.record.group for v in verdicts if v is not None and v.record.stranded]
     # A shutdown stops stranded groups, too; their verdicts are left from an earlier drain.
@@ -183,12 +183,12 @@ def plan_undrain(snapshot: Snapshot, keys: Keys, operation: Operation) -> tuple[
     stored = snapshot.cordons.get(server)
     if stored is None:
         return None, f"{server} was not drained"
-    cordon, text = stored.record, f"{server} takes groups again"
+    cordon, text = stored.record, f"{server} accepts groups again"
     if not (cordon.groups and (operation.move_back or cordon.move_back)):
         return Write(keys.cordon(server), None, stored.mod_revision), text
     end = {"until_wall": snapshot.wall, "move_back": True, "last_boot": "", "who": operation.who}
     write = Write(keys.cordon(server), cordon.model_copy(update=end), stored.mod_revision)
-    return write, f"{text}, and gets back {', '.join(cordon.groups)} as soon as it can"
+    return write, f"{text}; these groups move back as soon as possible: {', '.join(cordon.groups)}"
 
 
 def awaits_update(snapshot: Snapshot, server: str) -> bool:

@@ -85,7 +85,7 @@ def broken_terms(snapshot: Snapshot, record: Ownership) -> str | None:
     return (
         None
         if pulse.holds
-        else "the heartbeat daemon has not yet agreed to stop the group at its deadline"
+        else "the heartbeat daemon does not yet enforce the dead-man timeout for the group"
     )
 
 

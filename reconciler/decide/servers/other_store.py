@@ -26,7 +26,7 @@ def maybe_replaced(snapshot: Snapshot) -> str | None:
             continue
         takes_part = name in reachable_peers(snapshot) and session_of(snapshot, name) is not None
         if not takes_part and not is_bypassed(snapshot, after=since):
-            return f"{name} runs another store, which may have replaced this one"
+            return f"{name} runs a different etcd cluster, which may have replaced this store"
     return None
 
 

@@ -42,7 +42,7 @@ def doubt(snapshot: Snapshot) -> str | None:
     if not here:
         return None  # a store without identity: only those of tests
     if life is not None and life.store_id != here:
-        return f"{RESTORED}, and nobody has confirmed that yet: {NEXT}"
+        return f"{RESTORED}, and no operator has confirmed the restore yet: {NEXT}"
     if life is not None and (newer := _has_newer_store(snapshot, life.generation)):
         # The members that were abandoned as lost have formed a quorum again.
         return f"{newer} uses a store that has replaced this one: {JOIN}"
@@ -97,7 +97,7 @@ def waiting(snapshot: Snapshot) -> tuple[str, str] | None:
     if life is None or not life.record.doubted:
         return None
     names = ", ".join(life.record.doubted)
-    text = f"{RESTORED}; {names} may still run groups from before"
+    text = f"{RESTORED}; {names} may still run groups that were started before the restore"
     return text, f"clusterctl fence confirm {life.record.doubted[0]}"
 
 

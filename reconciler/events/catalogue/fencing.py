@@ -18,8 +18,8 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "fence_confirmed",
         "server executor outcome detail attempt duration_ms",
-        "The server is proven off; its groups may move.",
-        "Find out why it had to be fenced.",
+        "The server is confirmed to be powered off, so its groups may fail over.",
+        "Find out why the server had to be fenced.",
     ),
     error(
         "fence_failed",
@@ -40,7 +40,7 @@ EVENTS: tuple[EventType, ...] = (
         "fence_confirmed_by_person",
         "server who",
         "An operator confirmed that the server is off; its groups may move.",
-        "No action is needed if you confirmed it.",
+        "No action is needed if the confirmation was yours.",
     ),
     warning(
         "fence_prepare_failed",

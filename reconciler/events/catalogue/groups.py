@@ -41,12 +41,12 @@ EVENTS: tuple[EventType, ...] = (
         "address_cut_off",
         "group reason",
         "Clients cannot reach a floating address on its server. The group moves if it can.",
-        "Check the cable and the switch port. `clusterctl status` shows why a group stays.",
+        "Check the cable and the switch port. `clusterctl status` shows why a group is not moved.",
     ),
     info(
         "address_cut_off_ended",
         "group",
-        "The network is back, or the group has left the server that was cut off.",
+        "The group's address is reachable again: the network recovered, or the group moved.",
     ),
     warning(
         "group_owners_lost",
@@ -113,7 +113,7 @@ EVENTS: tuple[EventType, ...] = (
     error(
         "group_failed",
         "group epoch reason",
-        "A resource could not be started, or died too often; the group leaves this server.",
+        "A resource failed to start or failed too often, so the group leaves this server.",
         "Read the reason, then run `clusterctl describe group/NAME`.",
     ),
     error(

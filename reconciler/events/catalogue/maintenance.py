@@ -8,11 +8,11 @@ EVENTS: tuple[EventType, ...] = (
         "target until who why",
         "Automatic actions on the target are suspended until the given time.",
     ),
-    info("pause_ended", "target who", "An operator ended a pause."),
+    info("pause_ended", "target who", "An operator ended maintenance mode."),
     warning(
         "pause_expired",
         "target who",
-        "A pause has expired, and automatic actions have resumed.",
+        "Maintenance mode has expired, and automatic actions have resumed.",
         "If the maintenance is not finished, run `clusterctl pause` again.",
     ),
     info(

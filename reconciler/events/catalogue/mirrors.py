@@ -25,7 +25,7 @@ EVENTS: tuple[EventType, ...] = (
     info(
         "mirror_source_chosen",
         "resource group servers reason",
-        "A new, renamed or re-created mirror starts from the data on these servers.",
+        "These servers hold the initial data of a new, renamed or re-created mirror.",
     ),
     warning(
         "mirror_lineage_lost",

@@ -6,7 +6,7 @@ EVENTS: tuple[EventType, ...] = (
     info(
         "monitor_suspected",
         "monitor target reason",
-        "A probe failed. `retry` sets how many probes may fail before the monitor is faulty.",
+        "A probe failed. `retry` sets how many probes may fail before recovery begins.",
     ),
     warning(
         "monitor_faulted",

@@ -6,7 +6,7 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "route_not_withdrawn",
         "resource reason",
-        "A routed address is gone from this server, but its daemon did not confirm the withdrawal.",
+        "An address was removed, but the routing daemon did not confirm withdrawing its route.",
         "Check the routing daemon: routers may send clients here until their session with the "
         "daemon ends.",
     ),
@@ -27,8 +27,8 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "account_not_removed",
         "resource user reason",
-        "Samba keeps the account of a user that the spec no longer has.",
-        "Remove it with `smbpasswd -x`. The next start tries again.",
+        "The Samba account of a user who was removed from the spec could not be deleted.",
+        "Delete the account with `smbpasswd -x`. Otherwise the next start tries again.",
     ),
     warning(
         "spool_not_synchronous",
@@ -43,13 +43,13 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "config_replaced",
         "resource directory",
-        "A restore replaced or removed files whose content is in no stored version.",
+        "A restore replaced or removed local files whose content was never saved in the store.",
         "Copy back what you need from `directory` on this server.",
     ),
     warning(
         "config_kept",
         "resource path",
-        "A start kept a change that was made on this server while the group did not run here.",
+        "Files were edited on this server while the group was not running here. The edit is kept.",
         "The change is copied to all servers. `clusterctl config diff` shows it, and "
         "`clusterctl config restore` undoes it.",
     ),
@@ -63,7 +63,7 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "config_not_published",
         "resource reason",
-        "The store lacks a change, so another server would start without it.",
+        "A file change is not saved in the store, so it would be missing after a failover.",
         "Read the reason. `clusterctl config history` shows what the store has.",
     ),
 )

@@ -3,13 +3,13 @@
 from reconciler.events.entry import EventType, error, info, warning
 
 _POSTED = "message who monitor target server"
-_CHECK_SENDER = "Check the system that posted it."
+_CHECK_SENDER = "Check the external system that sent the message."
 
 EVENTS: tuple[EventType, ...] = (
     info("message_posted", _POSTED, "An external system posted a message."),
     warning("warning_posted", _POSTED, "An external system posted a warning.", _CHECK_SENDER),
     error("failure_posted", _POSTED, "An external system posted a failure.", _CHECK_SENDER),
-    info("failure_cleared", _POSTED, "A posted failure was cleared."),
+    info("failure_cleared", _POSTED, "A failure that an external system had reported was cleared."),
     warning(
         "post_refused",
         "listener client",
@@ -34,12 +34,12 @@ EVENTS: tuple[EventType, ...] = (
     info(
         "notify_requested",
         "notifiers servers action revision who",
-        "An operator asked servers to test notifiers, or to switch a lamp off.",
+        "An operator asked servers to test notifiers, or to turn off a warning light.",
     ),
     info(
         "notify_answered",
         "request notifier ok detail duration_ms",
-        "This server has finished a notifier test or switched a lamp off.",
+        "This server has finished a notifier test or turned off a warning light.",
     ),
     error(
         "listener_failed",

@@ -8,7 +8,7 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "server_suspected",
         "server",
-        "At least two heartbeats are missing on every path.",
+        "At least two heartbeats from a server were missed on every heartbeat path.",
         "If this is frequent, check the server's load or use longer timeouts.",
     ),
     error(
@@ -33,7 +33,7 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "server_challenged",
         "server",
-        "A suspected server was asked to answer through the store.",
+        "A server missed heartbeats, and was asked to prove through the store that it is alive.",
         "No action is needed yet: a running server answers within the challenge timeout.",
     ),
     info("challenge_answered", "nonce", "This server was asked whether it is alive, and answered."),

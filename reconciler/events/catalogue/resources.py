@@ -99,19 +99,19 @@ EVENTS: tuple[EventType, ...] = (
     error(
         "stray_stop_failed",
         "group resource reason",
-        "A stray instance could not be stopped. The owner starts nothing of the group meanwhile.",
+        "A stray instance could not be stopped. Until it stops, the group cannot start.",
         "Stop it by hand, or fence this server.",
     ),
     warning(
         "stray_check_failed",
         "group resource reason",
         "This server could not check whether the resource runs here outside the cluster.",
-        "Make its status check work on standby servers, too.",
+        "Make the resource's status check work on standby servers, too.",
     ),
     warning(
         "stray_check_skipped",
         "group servers",
-        "The group starts although these servers could not tell whether it runs there.",
+        "The group is starting although these servers could not be checked for stray instances.",
         "Check that no resource of the group runs on any of them.",
     ),
     warning(
@@ -142,10 +142,12 @@ EVENTS: tuple[EventType, ...] = (
         "database_files_outside",
         "group resource paths",
         "A database has files that are not on a disk of its group. A failover would lose them.",
-        "Move them to a disk of the group.",
+        "Move the files to a disk of the group.",
     ),
     info(
-        "database_files_on_disk", "group resource", "The database's files are on its disks again."
+        "database_files_on_disk",
+        "group resource",
+        "All database files are on the group's disks again.",
     ),
     warning(
         "database_files_unknown",
@@ -181,7 +183,7 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "disk_holders_ended",
         "resource processes",
-        "Processes outside the group still held its disk, and were ended to release it.",
+        "Processes outside the group were still using its disk, and were terminated.",
         "Make them resources of the group, so that they are stopped gracefully before the disk.",
     ),
     warning(

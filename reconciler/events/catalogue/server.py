@@ -16,7 +16,7 @@ EVENTS: tuple[EventType, ...] = (
         "real_time_refused",
         "reason",
         "The agent could not get real-time priority, so it reacts more slowly under load.",
-        "Grant it CAP_SYS_NICE, or use the timing profile `no-realtime`.",
+        "Grant the agent CAP_SYS_NICE, or use the timing profile `no-realtime`.",
     ),
     info(
         "server_held",

@@ -11,13 +11,13 @@ EVENTS: tuple[EventType, ...] = (
     error(
         "session_lost",
         "reason",
-        "This agent's session has ended. Running groups continue, but nothing new is started.",
+        "The agent's store session has ended. Running groups continue, but nothing new is started.",
         "Check etcd if the session is not re-created automatically.",
     ),
     warning(
         "session_renewal_failed",
         "error",
-        "The session could not be created or renewed. The agent retries.",
+        "The store session could not be created or renewed. The agent retries.",
         _CHECK_STORE,
         retried=True,
     ),
@@ -34,7 +34,7 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "store_write_failed",
         "error",
-        "A write to the store failed. The agent makes the decision again.",
+        "A write to the store failed. The agent re-evaluates and retries.",
         _CHECK_STORE,
         retried=True,
     ),
@@ -62,7 +62,7 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "session_not_ended",
         "error",
-        "The session could not be closed at this server's shutdown. It will expire.",
+        "The store session could not be closed at shutdown. It will expire.",
         "No action is needed.",
     ),
     error(
@@ -90,7 +90,7 @@ EVENTS: tuple[EventType, ...] = (
     info(
         "servers_cleared",
         "servers left",
-        "These servers are proven to run nothing from before the store was restored.",
+        "These servers are proven to run no group that was started before the store was restored.",
     ),
     warning(
         "owner_forgotten",

@@ -145,7 +145,9 @@ def test_a_paused_cluster_lets_a_person_restart_everything(lab: LabUnderTest) ->
 
 def test_a_drain_ends_by_itself_and_its_groups_come_back(lab: LabUnderTest) -> None:
     before = owners()
-    assert "gets back site" in ctl("drain", before["site"], "--until", "20s", "--move-back")
+    assert "these groups move back: site" in ctl(
+        "drain", before["site"], "--until", "20s", "--move-back"
+    )
     assert owners() != before
     eventually(lambda: owners() == before, "the way back", 120)
     eventually(lambda: len({line.split()[1] for line in ticks_of(lab)}) == 2, "ticks on both")

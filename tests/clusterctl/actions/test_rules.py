@@ -21,7 +21,7 @@ def moves(scene: Scene) -> list[tuple[str, str]]:
 def test_a_server_is_spared_only_if_all_its_groups_are_paused() -> None:
     scene = paused(dying().challenge("n3"), "group/web")
     assert intent(scene.decide()) is None
-    assert "not fenced during the pause" in reasons(scene)
+    assert "not fenced in maintenance mode" in reasons(scene)
     assert intent(scene.group("db").own("n3", "db").decide()) is not None
     decision = scene.fenced("n3").decide()
     assert (granted(decision), granted(decision, "db") is not None) == (None, True)

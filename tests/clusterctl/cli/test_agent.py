@@ -32,10 +32,10 @@ def test_a_hold_is_a_wish_about_the_server_with_its_time(cluster: FakeCluster) -
 
 
 def test_a_refused_hold_tells_why_and_ends_with_5(cluster: FakeCluster) -> None:
-    cluster.online().refuses["hold"] = "n1 is silent, but a hold needs it online"
+    cluster.online().refuses["hold"] = "n1 is silent, but must be online for an agent hold"
     result = cluster.run("agent", "hold", "--until", "10m", "--server", "n1")
     assert result.code == 5
-    assert "a hold needs it online" in result.err
+    assert "must be online for an agent hold" in result.err
 
 
 def test_a_server_that_is_not_there_is_named_with_the_nearest(cluster: FakeCluster) -> None:

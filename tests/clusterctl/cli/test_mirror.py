@@ -125,7 +125,7 @@ def test_a_resync_is_followed_until_both_have_all_data(
     mirror: FakeCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its progress goes to stderr, the result to stdout."""
-    mirror.answers["mirror-resync"] = (True, "everything is copied again")
+    mirror.answers["mirror-resync"] = (True, "all data is being copied again")
     copying = {"serving": True, "stage": "alone", "connected": True, "to_copy": 1 << 20}
     end = mirror._end
 
@@ -152,7 +152,7 @@ def test_a_resync_is_followed_until_both_have_all_data(
 
 
 def test_a_split_brain_ends_the_waiting(mirror: FakeCluster) -> None:
-    mirror.answers["mirror-resync"] = (True, "the difference is copied")
+    mirror.answers["mirror-resync"] = (True, "the changed blocks are being copied")
     split = {"serving": True, "stage": "alone", "verdict": "split-brain", "verdict_reason": "so"}
     tell(mirror, "n1", **split)
     name(mirror, "n1")
@@ -164,7 +164,7 @@ def test_a_split_brain_ends_the_waiting(mirror: FakeCluster) -> None:
 @pytest.mark.parametrize(
     ("different", "part", "ended", "code", "said"),
     [
-        (0, 4096, "done", 0, "both sides are equal"),
+        (0, 4096, "done", 0, "both sides are identical"),
         (3, 1 << 20, "done", 1, "3 parts of 1 MiB differ"),
         (3, 4096, "done", 1, "3 parts of 4 KiB differ"),
         (0, 4096, "the other side is not in sync", 6, "ended early"),

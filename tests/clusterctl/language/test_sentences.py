@@ -23,7 +23,7 @@ from tests.clusterctl.language.catalogues import TAGS
         ("x: a, b restart on n1", "x: a, b は n1 で再起動します"),
         ("moved by ann (69 ms)", "ann が移動 (69 ms)"),
         ("there is no operation/07", "operation/07 はありません"),
-        ("the next try is at 12:00:00 UTC", "次の試行は 12:00:00 UTC です"),
+        ("the next attempt is at 12:00:00 UTC", "次の試行は 12:00:00 UTC です"),
         ("x: y: faulty on n1: exit code 3", "x: y: n1 で異常: 終了コード 3"),
         ("n1 sends no heartbeats that reach n2", "n1 ハートビートが n2 に届いていません"),
         ("stopped by {0}: {1}", "{0} が停止: {1}"),

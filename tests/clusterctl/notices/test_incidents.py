@@ -37,7 +37,9 @@ from tests.support.decide.build import Scene
 from tests.support.notices.given import connection, event, notifier
 from tests.support.resources.places import Recorder
 
-SENTENCE = "web failed over from n2 to n1 in 4 s; n2 was fenced; its mirror has one copy"
+SENTENCE = (
+    "web failed over from n2 to n1 in 4 s; n2 was fenced; its mirror has only one current copy"
+)
 
 
 def watching(scene, adopted=None):

@@ -106,7 +106,7 @@ def test_groups_leave_an_unhealthy_server_but_never_the_last(lab: LabUnderTest) 
     remount("ro", "n2", "n3")
     eventually(lambda: ctl("events", "--name", "monitor_parked").count("health") == 2, "both ill")
     remount("ro", "n1")
-    eventually(lambda: ctl("status").count("no healthy server can run it") >= 2, "both stay")
+    eventually(lambda: ctl("status").count("no healthy server can run the group") >= 2, "both stay")
     assert owner("shop") == "n1"
     remount("rw", "n3")
     eventually(lambda: balanced(lab) == "n3", "the group goes to the one that is well again")

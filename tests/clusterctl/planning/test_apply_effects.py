@@ -32,7 +32,8 @@ def test_apply_and_diff_say_what_stays_down_and_why(cluster: FakeCluster) -> Non
     cluster.online()
     failed(cluster)
     same = cluster.file("same.yaml", SPECS)
-    told = "group/web is still failed: failed 3 times, last on n2: no license; the next try is at"
+    told = "group/web is still failed: failed 3 times, most recently on n2: no license; "
+    told += "the next attempt is at"
     assert told in cluster.run("apply", "-f", same).err
     assert told in cluster.run("diff", "-f", same).out
     shown = json.loads(cluster.run("apply", "-f", same, "-o", "json").out)

@@ -45,7 +45,7 @@ def test_a_fence_that_was_cancelled_is_not_begun_any_more() -> None:
 
 
 def test_what_has_ended_or_is_not_there_cannot_be_taken_back() -> None:
-    over = "there is no open operation 01"
+    over = "there is no pending or running operation 01"
     assert result(cancelled(Scene()).decide(), "02") == (FAILED, over)
     scene = Scene().operation(OperationKind.CLEAR, "group/web", phase=OperationPhase.DONE)
     assert result(cancelled(scene).decide(), "02") == (FAILED, over)

@@ -125,7 +125,7 @@ def test_undrain_takes_the_cordon_away_and_is_fine_without_one() -> None:
     made = cordon(scene()).operation(OperationKind.UNDRAIN, "server/n1")
     decision = made.decide()
     assert KEYS.cordon("n1") in {w.key for w in decision.writes if w.record is None}
-    assert result(decision) == (OperationPhase.DONE, "n1 takes groups again")
+    assert result(decision) == (OperationPhase.DONE, "n1 accepts groups again")
     again = scene().operation(OperationKind.UNDRAIN, "server/n1")
     assert result(again.decide()) == (OperationPhase.DONE, "n1 was not drained")
 

@@ -191,7 +191,7 @@ def test_the_drill_passes_once_the_agent_is_back() -> None:
     found = result(decision)
     assert found is not None
     assert found[0] is DONE
-    assert "was switched off by fence level 0 and was back after 20 s" in found[1]
+    assert "was powered off by fence level 0 and rejoined after 20 s" in found[1]
     scene.store(decision)
     assert drill(scene).passed
 
@@ -201,7 +201,7 @@ def test_a_server_that_does_not_come_back_fails_at_that_step() -> None:
     scene.fenced("n3", power_on_tries=1, age=0.0, guid=GUID)
     found = result(scene.at(RETURN_S).silence("n3").decide())
     assert found is not None
-    assert found[1].startswith("coming back failed: n3 did not come back within 15 min")
+    assert found[1].startswith("coming back failed: n3 did not rejoin within 15 min")
 
 
 def test_a_device_that_cannot_switch_on_fails_at_that_step() -> None:
@@ -225,5 +225,5 @@ def test_a_drill_under_way_cannot_be_taken_back() -> None:
     found = result(scene.decide(), "02")
     assert found == (
         FAILED,
-        "the fence drill of n3 has already begun; it ends by switching n3 on again",
+        "the fence drill of n3 has already begun; it ends by powering n3 on again",
     )

@@ -119,7 +119,7 @@ def test_a_victim_that_is_heard_again_is_not_fenced_late() -> None:
     scene = Scene(me="n2").slot("n3", executor="n2", counts_from=None)
     assert not executes(scene)
     record = written(scene.decide(), KEYS.fence("n3"))
-    assert (record.outcome, "n3 is heard again" in record.detail) == ("failed", True)
+    assert (record.outcome, "heartbeats from n3 have resumed" in record.detail) == ("failed", True)
     assert executes(Scene().slot("n3"))  # it was claimed: a packet may be on its way
     asked = Scene(me="n2").slot("n3", "n2", counts_from=None, reason="asked by an operator")
     asked.operation(OperationKind.FENCE, "server/n3", phase=OperationPhase.RUNNING)

@@ -105,8 +105,8 @@ def test_a_confirmation_is_refused_while_anything_still_hears_the_server() -> No
 
 
 def test_a_confirmation_is_for_the_boot_that_the_person_saw() -> None:
-    assert "started again in the meantime" in result(dead(boot_id=boot("n3", 0)).decide())[1]  # type: ignore[index]
-    assert "started again in the meantime" in result(dead(boot_id=None).decide())[1]  # type: ignore[index]
+    assert "rebooted in the meantime" in result(dead(boot_id=boot("n3", 0)).decide())[1]  # type: ignore[index]
+    assert "rebooted in the meantime" in result(dead(boot_id=None).decide())[1]  # type: ignore[index]
 
 
 def test_a_confirmation_that_nothing_waits_for_is_refused() -> None:
@@ -125,7 +125,7 @@ def late_for(seconds: float) -> Scene:
 
 def test_a_slow_coordinator_takes_no_confirmation() -> None:
     old, heard = late_for(JUDGE_WITHIN_S), late_for(1.0).hear("n3")
-    text = "n1 was stalled itself and cannot tell which servers are silent; try again"
+    text = "n1 has just stalled and may have missed heartbeats; try again"
     assert result(old.decide()) == result(heard.decide()) == (FAILED, text)
 
 

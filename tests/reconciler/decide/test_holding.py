@@ -75,7 +75,7 @@ def test_a_hold_is_bounded() -> None:
 
 def test_a_server_that_is_not_well_is_not_held() -> None:
     decision = wish(Scene().silence("n2")).decide()
-    assert (result(decision) or ("", ""))[1] == "n2 is silent, but a hold needs it online"
+    assert (result(decision) or ("", ""))[1] == "n2 is silent, but must be online for an agent hold"
     assert written(decision, KEY) is None
 
 
@@ -111,7 +111,7 @@ def test_a_hold_ends_with_its_boot() -> None:
 def test_nothing_is_placed_on_a_held_server() -> None:
     scene = held(Scene().group("web", servers=["n2", "n1"]))
     assert chosen(scene) == "n1"
-    assert reason(scene, "n2").startswith("agent on hold until ")
+    assert reason(scene, "n2").startswith("its agent may be stopped (agent hold) until ")
     assert chosen(held(Scene().group("web", servers=["n2"]), released=True)) == "n2"
 
 

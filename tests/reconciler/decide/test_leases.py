@@ -34,14 +34,14 @@ def _dropped(scene: Scene) -> None:
 
 REFUSALS: dict[str, Callable[[Scene], object]] = {
     "the store has not confirmed this server's session": _expired,
-    "this server was paused, so the store must confirm its session again": _paused,
+    "this server stalled, so it must renew its store session first": _paused,
     "the heartbeat daemon is not running": _no_pulse,
     "this server is being fenced": lambda s: s.slot("n1", executor="n2"),
     # A fence also ends the session, so this one speaks first:
     "this server does not own the group": lambda s: s.own("n2", epoch=7),
     "epoch 7 is no longer current": lambda s: s.own("n1", epoch=8),
     "this server is releasing the group at epoch 7": _dropped,
-    "epoch 7 has been released": lambda s: s.release("n1", epoch=7),
+    "this server has already released the group at epoch 7": lambda s: s.release("n1", epoch=7),
 }
 
 
@@ -166,7 +166,7 @@ def test_what_cannot_be_stopped_resets_the_server() -> None:
 
 def test_what_another_boot_left_and_cannot_be_seen_stopped_does_not_reset_this_one_again() -> None:
     scene = Scene().own("n1", epoch=7, boot_id="n1-boot-0")
-    scene.local("web", Phase.STOPPING, epoch=7, stuck="ip: still unknown after its stop")
+    scene.local("web", Phase.STOPPING, epoch=7, stuck="ip: still unknown after being stopped")
     decision = scene.decide()
     assert want(scene) == (Want.RELEASE, 7, "the server was restarted")
     assert not any(isinstance(effect, ResetSelf) for effect in decision.effects)

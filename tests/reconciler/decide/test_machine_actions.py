@@ -15,7 +15,9 @@ from tests.support.decide.build import WALL, Scene
 def failed_often(final_action: str = "reboot-server", **more: Any) -> Scene:
     """Group web gave up: three times failed, the last time here."""
     scene = Scene("n1").group("web", finalAction=final_action).own(None, epoch=3)
-    scene.own(None, epoch=3, proof=Proof.RELEASED, cause="failed 3 times, last on n1: it broke")
+    scene.own(
+        None, epoch=3, proof=Proof.RELEASED, cause="failed 3 times, most recently on n1: it broke"
+    )
     scene.release("n1", epoch=3, cause="failed: it broke")
     for _ in range(3):
         scene.failed("n1", epoch=3)

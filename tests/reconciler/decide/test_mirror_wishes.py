@@ -48,7 +48,7 @@ SERVED = (KIND.MIRROR_RESYNC, KIND.MIRROR_VERIFY, KIND.MIRROR_LIMIT)
 @pytest.mark.parametrize("kind", SERVED)
 def test_the_side_that_serves_does_it(kind: OperationKind) -> None:
     assert begun_on(asked(scene(), kind)) == "n1"
-    assert "no server serves data" in refusal(asked(scene(owner=None), kind))
+    assert "mirror data has no primary" in refusal(asked(scene(owner=None), kind))
 
 
 def test_what_is_no_mirror_has_no_sides() -> None:
@@ -72,7 +72,9 @@ def test_a_server_that_went_away_ends_the_wish() -> None:
 
 def test_only_the_side_that_does_not_serve_is_isolated() -> None:
     assert begun_on(asked(scene(), KIND.MIRROR_ISOLATE, "n2", for_s=60)) == "n2"
-    assert "n1 serves data" in refusal(asked(scene(), KIND.MIRROR_ISOLATE, "n1", for_s=60))
+    assert "n1 is the primary of data" in refusal(
+        asked(scene(), KIND.MIRROR_ISOLATE, "n1", for_s=60)
+    )
     assert "at most" in refusal(asked(scene(), KIND.MIRROR_ISOLATE, "n2", for_s=1e9))
     assert "n3 has no copy" in refusal(asked(scene(), KIND.MIRROR_ISOLATE, "n3", for_s=60))
     assert "n2 is silent" in refusal(
@@ -82,7 +84,7 @@ def test_only_the_side_that_does_not_serve_is_isolated() -> None:
 
 def test_the_only_good_copy_is_never_given_up() -> None:
     assert begun_on(asked(scene("n1"), KIND.MIRROR_DISCARD, "n2")) == "n2"
-    assert "n1 serves data" in refusal(asked(scene("n1"), KIND.MIRROR_DISCARD, "n1"))
+    assert "n1 is the primary of data" in refusal(asked(scene("n1"), KIND.MIRROR_DISCARD, "n1"))
     only = scene("n1", owner=None).own(None)
     assert "only n1 has all" in refusal(asked(only, KIND.MIRROR_DISCARD, "n1"))
 
@@ -98,7 +100,7 @@ def test_data_is_given_up_only_when_nothing_else_is_left() -> None:
     made = scene("n1").own(None)
     assert "n1 is online and has all data" in refusal(asked(made, KIND.MIRROR_PROMOTE, "n2"))
     made = Scene().group("web", servers=["n1", "n2"]).mirrored().side("n2")
-    assert "never been served" in refusal(asked(made, KIND.MIRROR_PROMOTE, "n2"))
+    assert "never had a primary" in refusal(asked(made, KIND.MIRROR_PROMOTE, "n2"))
 
 
 @pytest.mark.parametrize(
@@ -183,7 +185,7 @@ def hybrid() -> Scene:
 def test_of_a_hybrid_disk_only_the_current_server_is_asked(kind: OperationKind) -> None:
     assert begun_on(asked(hybrid(), kind, "n3", for_s=60)) == "n3"
     told = refusal(asked(hybrid(), kind, "n4", for_s=60))
-    assert told == "n3 now uses the disk that it shares with n4; name n3 instead"
+    assert told == "n3 now uses the disk that it shares with n4; specify n3 instead"
     nobody = hybrid().own(None, "web-standby", 3)
     told = refusal(asked(nobody, kind, "n4", for_s=60))
     assert told.startswith("no server uses the disk of n4 now")
@@ -193,7 +195,7 @@ def test_of_a_hybrid_disk_only_the_current_server_is_asked(kind: OperationKind) 
 def test_a_side_that_no_record_knows_after_a_restore_can_be_promoted() -> None:
     made = scene("n1", owner=None)
     del made.tables["mirrors"]["data"]
-    assert "never been served" in refusal(asked(made, KIND.MIRROR_PROMOTE, "n2"))
+    assert "never had a primary" in refusal(asked(made, KIND.MIRROR_PROMOTE, "n2"))
     made.store_life = Stored(StoreLife(store_id="", generation=1), 50, made.now)
     assert begun_on(asked(made, KIND.MIRROR_PROMOTE, "n2")) == "n2"
     made = asked(made, KIND.MIRROR_PROMOTE, to="n2", phase=OperationPhase.RUNNING)

@@ -114,7 +114,7 @@ REFUSED: dict[str, tuple[Any, tuple[OperationPhase, str]]] = {
             .own("n1")
             .operation(MOVE, "group/web", to="n3")
         ),
-        (FAILED, "n3 cannot run group web (it is not among the servers of group web)"),
+        (FAILED, "n3 cannot run group web (it is not in the server list of group web)"),
     ),
     "with no other server": (
         lambda: Scene().group("web", servers=["n1"]).own("n1").operation(MOVE, "group/web"),

@@ -39,7 +39,7 @@ def test_servers_that_were_given_up_neither_start_nor_fence(
     assert (granted if owner == "n1" else intent)(scene.decide()) is not None
     decision = foreign(scene).decide()
     assert (granted(decision), intent(decision)) == (None, None)
-    assert "n3 runs another store" in verdict(decision).reasons[0]  # type: ignore[union-attr]
+    assert "n3 runs a different etcd cluster" in verdict(decision).reasons[0]  # type: ignore[union-attr]
 
 
 def test_they_take_nothing_over_with_a_proof() -> None:

@@ -261,7 +261,7 @@ def test_after_max_failures_the_group_is_parked_failed() -> None:
     new = granted(decision)
     assert new is not None
     assert (new.owner, new.epoch, new.wanted) == (None, 7, Wanted.ONLINE)
-    assert new.cause == "failed 3 times, last on n3: web-ip: no route"
+    assert new.cause == "failed 3 times, most recently on n3: web-ip: no route"
     told = verdict(decision)
     assert told is not None
     assert (told.phase, told.next_command) == (Phase.FAILED, "clusterctl clear group/web")

@@ -34,7 +34,7 @@ def test_nothing_is_placed_where_it_cannot_run_and_each_reason_is_told() -> None
 
 def test_a_server_that_was_rebooted_waits_for_its_new_session() -> None:
     scene = Scene().hear("n2", boot_id=boot("n2", 2))
-    assert reason(scene, "n2") == "restarted, no session yet"
+    assert reason(scene, "n2") == "rebooted, and has no store session yet"
 
 
 def test_eligible_servers_come_first() -> None:
@@ -185,7 +185,7 @@ def test_a_required_exclusion_leaves_room_for_groups_without_it() -> None:
     )
     scene.silence("n2").silence("n3")
     assert chosen(scene) == "n1"
-    assert reason(scene, "n1") == "preference 1; but shared with group db"
+    assert reason(scene, "n1") == "preference 1; but it also runs group db"
 
 
 def test_a_preferred_exclusion_shares_only_if_it_must() -> None:

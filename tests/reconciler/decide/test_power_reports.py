@@ -92,7 +92,7 @@ def test_a_lying_bmc_is_named_with_what_contradicts_it() -> None:
         == "the device reports power off, but n3 still sends heartbeats"
     )
     answered = {"10.0.0.100": "02:00:00:00:00:03"}
-    assert "10.0.0.100 still answers from 02:00:00:00:00:03" in judge(answered=answered)[1]
+    assert "10.0.0.100 still answers from MAC 02:00:00:00:00:03" in judge(answered=answered)[1]
 
 
 @pytest.mark.parametrize(

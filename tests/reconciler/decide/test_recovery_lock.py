@@ -10,7 +10,7 @@ from tests.support.decide.build import Scene, granted, result
 
 MOVE, START, STOP = OperationKind.MOVE, OperationKind.START, OperationKind.STOP
 PENDING, RUNNING = OperationPhase.PENDING, OperationPhase.RUNNING
-WAITS = "waits: monitor m is recovering group web (script)"
+WAITS = "waiting while monitor m recovers group web (script)"
 
 
 def recovering(owner: str = "n2", step: str = "script", **more: Any) -> Scene:

@@ -41,7 +41,7 @@ def owner(record: Ownership | None) -> str | None:
 def test_a_group_starts_where_the_one_that_it_must_be_with_runs() -> None:
     made = online(scene(with_db()), "n2", "db")
     assert owner(granted(made.decide())) == "n2"
-    assert reason(made, "n1") == "must be with group db, which is on n2"
+    assert reason(made, "n1") == "the group must run with group db, which is on n2"
 
 
 def test_both_start_together_and_the_leader_chooses() -> None:
@@ -52,7 +52,7 @@ def test_both_start_together_and_the_leader_chooses() -> None:
 def test_a_leader_prefers_a_server_that_its_follower_may_use_and_says_so() -> None:
     made = scene(with_db(servers=["n2"]))
     assert reason(made, "n1", "db") == (
-        "preference 1; but group web must be with it and may not run there"
+        "preference 1; but the colocated group web may not run there"
     )
 
 
@@ -73,7 +73,7 @@ def test_a_follower_follows_once_the_leader_is_online_elsewhere() -> None:
     new = granted(made.status("n2", 2, "db").decide())
     assert new is not None
     assert new.releasing
-    assert new.cause == "must be with group db, which is on n2"
+    assert new.cause == "the group must run with group db, which is on n2"
 
 
 def test_who_cannot_follow_runs_on_and_that_is_said() -> None:
@@ -84,7 +84,8 @@ def test_who_cannot_follow_runs_on_and_that_is_said() -> None:
     assert found is not None
     assert found.phase is Phase.ONLINE
     assert found.reasons == (
-        "must be with group db, which is on n2; it stays on n1 until a suitable server can run it",
+        "the group must run with group db, which is on n2; "
+        "it stays on n1 until a suitable server can run it",
     )
 
 
@@ -96,7 +97,7 @@ def test_a_group_that_fails_never_moves_the_one_that_it_follows() -> None:
     assert granted(decision) is None
     found = verdict(decision)
     assert found is not None
-    assert "n2: must be with group db" in " ".join(
+    assert "n2: the group must run with group db" in " ".join(
         f"{c.server}: {c.reason}" for c in found.candidates
     )
     assert found.next_try_wall > made.wall
@@ -125,7 +126,7 @@ def test_a_follower_cannot_be_moved_away_alone_and_the_right_command_is_named() 
     found = result(made.decide())
     assert found is not None
     assert found[0] is OperationPhase.FAILED
-    assert "n2: must be with group db, which is on n1" in found[1]
+    assert "n2: the group must run with group db, which is on n1" in found[1]
     assert found[1].endswith(": clusterctl move db --to n2")
 
 
@@ -135,7 +136,7 @@ def test_a_move_is_refused_where_a_follower_may_not_go() -> None:
     found = result(made.decide())
     assert found is not None
     assert found[0] is OperationPhase.FAILED
-    assert "n3: group web must be with it and may not run there" in found[1]
+    assert "n3: the colocated group web may not run there" in found[1]
     made.operation(MOVE, "group/db", to="n2")
     assert result(made.decide()) == (OperationPhase.RUNNING, "")
 
@@ -161,7 +162,9 @@ def test_a_follower_is_not_stranded_while_its_leader_leaves_the_drained_server()
     found = verdict(made.decide())
     assert found is not None
     assert not found.stranded
-    assert found.reasons == ("n1 is drained; the group follows group db, which leaves first",)
+    assert found.reasons == (
+        "n1 is drained; the group is colocated with group db, which moves first",
+    )
     made.store(made.decide()).release("n1", "db")
     assert result(made.decide()) is None
 
@@ -175,7 +178,7 @@ def test_groups_apart_start_on_two_servers_and_the_one_that_says_so_gives_way() 
     decision = Scene().group("web").group("db", apart=[{"group": "web"}]).decide()
     assert (owner(granted(decision, "db")), owner(granted(decision))) == ("n2", "n1")
     assert reason(online(scene(apart()), "n1", "web"), "n1", "db") == (
-        "must be apart from group web, which is there"
+        "the group must not share a server with group web, which is there"
     )
 
 
@@ -187,7 +190,7 @@ def test_with_too_few_servers_the_one_that_runs_keeps_its_place() -> None:
     assert found is not None
     assert found.phase is Phase.BLOCKED
     told = {c.server: c.reason for c in found.candidates}
-    assert told["n1"] == "must be apart from group web, which is there"
+    assert told["n1"] == "the group must not share a server with group web, which is there"
 
 
 def test_who_ran_before_comes_before_who_did_not() -> None:
@@ -215,7 +218,7 @@ def test_two_that_run_on_one_server_when_the_rule_comes_part() -> None:
     new = granted(decision, "db")
     assert new is not None
     assert new.releasing
-    assert new.cause == "must be apart from group web, which is on n1, too"
+    assert new.cause == "the group must not share a server with group web, which is also on n1"
 
 
 def test_two_that_cannot_part_run_on_and_that_is_said() -> None:
@@ -250,4 +253,4 @@ def test_nothing_changes_for_groups_without_relations() -> None:
 def test_a_move_names_the_group_that_does_not_list_the_target() -> None:
     made = online(online(scene(with_db(), {"servers": ["n2", "n3"]}), "n2", "db"), "n2", "web")
     ended = result(made.operation(OperationKind.MOVE, "group/web", to="n1").decide())
-    assert ended[1] == "n1 cannot run group web (it is not among the servers of group db)"
+    assert ended[1] == "n1 cannot run group web (it is not in the server list of group db)"

@@ -34,7 +34,7 @@ def test_a_group_that_failed_on_every_server_is_tried_again_without_a_person() -
     told = scene.tables["verdicts"]["web"].record
     assert told.phase is Phase.FAILED
     assert told.next_try_wall == pytest.approx(WALL + 2)
-    assert "the next try is at" in told.reasons[-1]
+    assert "the next attempt is at" in told.reasons[-1]
     assert decision.wake_at is not None
     assert granted(scene.at(1).decide()) is None
     again = granted(scene.at(2).decide())

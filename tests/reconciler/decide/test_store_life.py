@@ -77,7 +77,9 @@ def test_in_doubt_nothing_is_decided_started_or_stopped() -> None:
     assert not decision.take_coordinator
     assert decision.local == {}  # it may be ours: what runs goes on
     made.own("n1", epoch=7)
-    assert "nobody has confirmed that yet" in (may_activate(made.snapshot(), "web", 7) or "")
+    assert "no operator has confirmed the restore yet" in (
+        may_activate(made.snapshot(), "web", 7) or ""
+    )
 
 
 def test_in_doubt_and_isolated_what_runs_is_stopped() -> None:

@@ -41,7 +41,7 @@ def test_a_group_waits_until_the_other_one_is_online() -> None:
     assert found is not None
     assert found.phase is Phase.OFFLINE
     assert found.reasons[1] == (
-        "waits for group db to be online, since 22:13:20 UTC; at 22:43:20 UTC it starts anyway"
+        "waiting for group db to be online since 22:13:20 UTC; at 22:43:20 UTC it starts anyway"
     )
     assert found.next_command == "clusterctl why group/db"
     assert found.next_try_wall == made.wall + 1800
@@ -59,17 +59,17 @@ def test_the_time_out_counts_from_the_first_moment_and_starts_it_all_the_same() 
     assert decision.wake_at == made.now + 1
     new = granted(made.at(1).decide())
     assert new is not None
-    assert new.cause == "first start; without db, which is not online"
+    assert new.cause == "first start; starting without db, which is not online"
 
 
 def test_who_waits_on_after_the_time_out_is_blocked_and_starts_when_it_can() -> None:
     made = after_db(timeout="60s", then="wait")
-    assert reasons(made)[1].endswith("at 22:14:20 UTC it counts as blocked")
+    assert reasons(made)[1].endswith("at 22:14:20 UTC it is reported as blocked")
     made.store(made.decide()).at(61)
     found = verdict(made.decide())
     assert found is not None
     assert found.phase is Phase.BLOCKED
-    assert found.reasons[1].endswith("longer than its timeout")
+    assert found.reasons[1].endswith("the wait has timed out")
     made.status("n1", 1, "db")
     assert granted(made.decide()) is not None
 
@@ -101,7 +101,7 @@ def test_a_start_by_hand_waits_too_and_says_for_what() -> None:
     found = result(decision)
     assert found is not None
     assert found[0] is PENDING
-    assert found[1].startswith("waits for group db to be online, since 22:13:20 UTC")
+    assert found[1].startswith("waiting for group db to be online since 22:13:20 UTC")
     assert granted(decision) is None
     made.store(decision).at(1800)
     decision = made.decide()
@@ -161,7 +161,7 @@ def test_a_stop_waits_for_the_group_that_must_stop_first() -> None:
     assert granted(decision, "db") is None
     assert result(decision) == (
         PENDING,
-        "waits for group web to stop, since 22:13:20 UTC; at 22:43:20 UTC it stops anyway",
+        "waiting for group web to stop since 22:13:20 UTC; at 22:43:20 UTC it stops anyway",
     )
     made.store(decision).at(10)
     assert written(made.decide(), KEYS.operation("01")) is None
@@ -180,7 +180,7 @@ def test_a_stop_goes_on_or_fails_after_the_time_out() -> None:
     found = result(decision)
     assert found is not None
     assert found[0] is FAILED
-    assert found[1].endswith("longer than its timeout: clusterctl stop group/web")
+    assert found[1].endswith("the wait has timed out: clusterctl stop group/web")
 
 
 def test_the_stop_of_a_final_action_never_waits() -> None:
@@ -201,7 +201,7 @@ def test_on_a_drained_server_the_other_group_leaves_first() -> None:
     decision = made.decide()
     assert granted(decision, "db") is None
     assert granted(decision) is not None
-    assert "waits for group web to stop" in reasons(made, "db")[1]
+    assert "waiting for group web to stop" in reasons(made, "db")[1]
     made.store(decision).release("n1", "web")
     assert granted(made.decide(), "db") is not None
 
@@ -219,7 +219,7 @@ def test_a_move_of_two_that_belong_together_stops_and_starts_them_in_order() -> 
     assert granted(decision, "db") is None
     new = granted(decision)
     assert new is not None
-    assert new.cause == "group db leaves n1 after this group"
+    assert new.cause == "this group must stop before group db leaves n1"
     made.store(decision).release("n1", "web")
     decision = made.decide()
     assert granted(decision) is None

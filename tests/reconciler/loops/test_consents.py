@@ -37,15 +37,15 @@ async def test_only_the_owner_at_this_epoch_uses_it() -> None:
     world = World()
     _owned(world, "n2")
     consents = StoreConsents(world.agent("n1"))
-    with pytest.raises(ConsentRefused, match="is over"):
+    with pytest.raises(ConsentRefused, match="no longer owns group"):
         await consents.use("data", "web", EPOCH, "first")
     _owned(world, "n1", EPOCH + 1)
-    with pytest.raises(ConsentRefused, match="is over"):
+    with pytest.raises(ConsentRefused, match="no longer owns group"):
         await consents.use("data", "web", EPOCH, "first")
     _owned(world, "n1")
     release = Release(group="web", epoch=EPOCH, server="n1", boot_id=boot("n1"))
     world.put(KEYS.release("web"), release.to_bytes())
-    with pytest.raises(ConsentRefused, match="is over"):
+    with pytest.raises(ConsentRefused, match="no longer owns group"):
         await consents.use("data", "web", EPOCH, "first")
     assert world.memory.get(KEYS.consent("data")) is None
 

@@ -287,7 +287,7 @@ async def test_a_service_that_somebody_stopped_rests_for_a_while(
         driver.drift()
         await until(lambda: bool(runner.status().reasons))
         (reason,) = runner.status().reasons
-        assert "(byHand: pause, it starts again at " in reason
+        assert "(byHand: pause; it will be restarted at " in reason
         assert not runner.is_settled  # so monitors do not judge
         assert not runner.restart(None, "a monitor failed")
         assert driver.starts == 1

@@ -171,7 +171,7 @@ async def test_a_repair_that_does_not_hold_moves_the_group() -> None:
         while not runner.failure:
             await until(lambda: group.drivers["site"].is_active or bool(runner.failure))
             group.drivers["site"].take_away()
-        assert runner.failure == "site is inactive again and again"
+        assert runner.failure == "site is inactive and has no restarts left"
 
 
 async def test_a_mirror_is_not_restarted_on_a_disk_that_has_just_filled_up(

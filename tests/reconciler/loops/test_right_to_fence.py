@@ -61,10 +61,10 @@ async def test_a_fence_goes_on_while_it_is_needed() -> None:
 
 async def test_a_server_that_is_well_again_does_not_wait_for_a_dead_device() -> None:
     fence = Executor()
-    with pytest.raises(FenceError, match="n3 is heard again"):
+    with pytest.raises(FenceError, match="heartbeats from n3 have resumed"):
         await fence.run(sends=False, then=lambda: fence.scene.hear("n3"))
     assert fence.ended.is_set()
-    with pytest.raises(FenceError, match="heard again"):
+    with pytest.raises(FenceError, match="have resumed"):
         fence.right.check()
 
 

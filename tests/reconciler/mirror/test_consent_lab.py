@@ -99,4 +99,4 @@ def test_devices_with_data_are_mirrored_with_consent_and_keep_their_lineage(
     online("n1")
     assert rows(lab, "n1") == {"old", "new"}
     is_in("in-sync")  # without another discard, so n2 has recognised its device after the boot
-    assert "both sides are equal" in clusterctl("mirror", "verify", "data").stdout
+    assert "both sides are identical" in clusterctl("mirror", "verify", "data").stdout

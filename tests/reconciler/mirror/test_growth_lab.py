@@ -95,7 +95,7 @@ def test_it_grows_wherever_it_is_interrupted(lab: LabUnderTest, tmp_path: Path) 
     assert rows(lab, grown_on(lab, 160 * MIB)) == {"first", "second", "third"}
     is_in("in-sync")
     assert sizes() == {"n1": 160 * MIB, "n2": 160 * MIB}
-    assert "both sides are equal" in clusterctl("mirror", "verify", "data").stdout
+    assert "both sides are identical" in clusterctl("mirror", "verify", "data").stdout
 
     done = clusterctl("apply", "-f", shrunk(tmp_path), check=False)
     assert done.returncode == 2

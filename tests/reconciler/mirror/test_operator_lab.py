@@ -31,7 +31,7 @@ def test_an_operator_sees_and_decides(lab: LabUnderTest, tmp_path: Path) -> None
     is_in("in-sync")
     row(lab, "n1", "first")
 
-    assert "both sides are equal" in clusterctl("mirror", "verify", "data").stdout
+    assert "both sides are identical" in clusterctl("mirror", "verify", "data").stdout
     assert "n1 and n2 have all data" in clusterctl("mirror", "resync", "data", "--full").stdout
     assert "have all data" in clusterctl("mirror", "resync", "data", "--checksum").stdout
     assert "limited to 8MiB/s" in clusterctl("mirror", "limit", "data", "8MiB").stdout
@@ -78,7 +78,7 @@ def test_an_operator_sees_and_decides(lab: LabUnderTest, tmp_path: Path) -> None
     assert own.returncode == 5
     clusterctl("mirror", "discard", "data", "--server", "n1", "--why", "n2 goes on")
     is_in("in-sync")
-    assert "both sides are equal" in clusterctl("mirror", "verify", "data").stdout
+    assert "both sides are identical" in clusterctl("mirror", "verify", "data").stdout
     assert mirror()["forcedBy"] is None
     clusterctl("move", "db", "--to", "n1")
     online("n1")

@@ -27,7 +27,7 @@ def test_every_acknowledged_row_survives_a_power_loss_and_the_way_back(
     monkeypatch.setattr("tests.support.lab.lab_under_test.COMMAND_TIMEOUT_S", 800.0)
     done = clusterctl("demo", "--data", "--dir", str(tmp_path / "lab"))
     assert "none is missing" in done.stdout
-    assert "both sides are equal" in done.stdout
+    assert "both sides are identical" in done.stdout
     assert "of 256 MiB were copied" in done.stdout
     assert re.search(r"^  row +\d+ +\+\d+ +client ", done.stdout, re.MULTILINE)
     counted = [

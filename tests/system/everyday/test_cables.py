@@ -48,7 +48,7 @@ def test_the_group_follows_the_network_and_stays_if_nobody_has_it(shop: Everyday
     epoch = shop.group("shop")["epoch"]
     shop.on("n2", "ip", "link", "set", "eth1", "down")
     shop.wait_reason("the link of", "is down on n2", name="shop")
-    shop.wait_reason("the group stays", name="shop")
+    shop.wait_reason("the group is not moved", name="shop")
     assert "critical" in severities(shop)
     assert shop.group("shop")["epoch"] == epoch
 

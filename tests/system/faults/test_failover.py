@@ -70,10 +70,10 @@ def test_a_lying_bmc_is_found_out_although_no_floating_address_answers(
     cluster.break_("pause", f"{owner}/agent")
     cluster.on(owner, "ip", "address", "del", f"{ADDRESS}/24", "dev", "eth1")
     cluster.break_("pause", f"{owner}/pulse")
-    cluster.wait_reason(f"the store's member on {owner} still answers")
+    cluster.wait_reason(f"the etcd member on {owner} still answers")
     assert cluster.group()["phase"] == "blocked"
     cluster.wait_session_end(owner)
-    assert "its member of the store answered" in _confirm(cluster, owner).err
+    assert "its etcd member answered" in _confirm(cluster, owner).err
     cluster.beats_on(owner)
 
     cluster.break_("bmc", owner, "ok")

@@ -178,12 +178,15 @@ def test_a_wish_waits_for_a_recovery_unless_it_preempts_it(scripted: ClusterUnde
     waiting = scripted.ctl("move", "ill", "--no-wait").out.strip()
     scripted.wait_event("operation_waits", began, operation=waiting)
     operation = scripted.status(f"operation/{waiting}")
-    assert operation["result"] == "waits: monitor sick is recovering group ill (script)"
+    assert operation["result"] == "waiting while monitor sick recovers group ill (script)"
     assert scripted.owner("ill") == owner
     scripted.ctl("move", "ill", "--preempt")
     scripted.wait_group(name="ill", not_on=owner)
     failed = scripted.wait_event("recovery_script_failed", began, monitor="sick", by=owner)
-    assert "it was preempted by" in failed["reason"] or "left this server" in failed["reason"]
+    assert (
+        "the recovery was preempted by" in failed["reason"]
+        or "left this server" in failed["reason"]
+    )
     scripted.eventually(
         lambda: scripted.on(owner, "sh", "-c", "ps -eo args | grep -c '[4]343.7'").strip() == "0",
         "the script's processes are gone",

@@ -28,7 +28,7 @@ def test_a_drill_switches_a_drained_server_off_and_on(three: LabUnderTest) -> No
     refused = clusterctl(*DRILL, check=False)
     assert (refused.returncode, "next: clusterctl drain n3" in refused.stderr) == (5, True)
     clusterctl("drain", "n3")
-    assert "n3 was switched off by fence level 0 and was back" in clusterctl(*DRILL).stdout
+    assert "n3 was powered off by fence level 0 and rejoined" in clusterctl(*DRILL).stdout
     assert last_drill()["result"] == "passed"
 
     # It goes off, its BMC never confirms that, and nobody waits: it is on again all the same.

@@ -127,4 +127,4 @@ def orderly_shutdown(lab: LabUnderTest) -> None:
         lambda: clusterctl("status", "--check", check=False).returncode == 0, "n1 is back", 90.0
     )
     assert events(lab, "n2", "n3").count("fence_requested") == fences
-    clusterctl("move", "group/web", "--to", "n1")  # it takes groups again
+    clusterctl("move", "group/web", "--to", "n1")  # it accepts groups again

@@ -120,7 +120,7 @@ def go_on_alone(lab: LabUnderTest, restored: str) -> None:
         lab.output("n1", "clusterctl", "fence", "confirm", name, "--yes-i-mean", name)
     eventually(lambda: serving(lab, "n1") == ([], ["n1"]), "n1 has the address", WAIT_S)
     # Whether n2 went on alone before it died is not known, so n1 may be stale.
-    assert "not known which servers have its data" in lab.run("n1", "clusterctl", "why", "db")[1]
+    assert "up-to-date servers are unknown" in lab.run("n1", "clusterctl", "why", "db")[1]
     lab.output(
         "n1",
         *("clusterctl", "mirror", "promote", "data", "--server", "n1"),
@@ -139,7 +139,7 @@ def return_without_heartbeats(lab: LabUnderTest) -> None:
         lab.output(name, "rm", "/etc/clusterctl/disabled/etcd")
     for name in LOST:
         eventually(partial(lab.reaches, name, "127.0.0.1"), f"etcd of {name} runs", WAIT_S)
-    blocked = "n1 runs another store"
+    blocked = "n1 runs a different etcd cluster"
     eventually(lambda: any(blocked in log(lab, name) for name in LOST), "they find it", WAIT_S)
     assert serving(lab, "n1", "n2", "n3") == (["n1"], ["n1"])
 

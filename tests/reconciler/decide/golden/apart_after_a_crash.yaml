@@ -11,6 +11,6 @@ scene:
 decides: |
   group dns-2: given to n2 at epoch 2, proof fenced: n3 was fenced
     may n2: preference 2
-    no  n1: must be apart from group dns-1, which is there
+    no  n1: the group must not share a server with group dns-1, which is there
     no  n3: fenced
   here: run group dns-1 at epoch 1 ()

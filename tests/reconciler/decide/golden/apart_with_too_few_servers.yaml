@@ -10,8 +10,8 @@ scene:
 - fenced: n3
 - cordon: n2
 decides: |
-  group dns-1 is blocked: n3 was fenced; no server can run the group now; n1: must be apart from group dns-2, which is there; waiting since 22:13:20 UTC (next: clusterctl status)
-    no  n1: must be apart from group dns-2, which is there
+  group dns-1 is blocked: n3 was fenced; no server can run the group now; n1: the group must not share a server with group dns-2, which is there; waiting since 22:13:20 UTC (next: clusterctl status)
+    no  n1: the group must not share a server with group dns-2, which is there
     no  n2: drained
     no  n3: fenced
   here: run group dns-2 at epoch 1 ()

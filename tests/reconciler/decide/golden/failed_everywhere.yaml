@@ -6,7 +6,7 @@ scene:
 - failed: [n2, {epoch: 2, ago: 2}]
 - failed: [n3, {epoch: 3, ago: 0.5}]
 decides: |
-  group web is failed: failed: web-server died; the next try is at 22:13:21 UTC (next: clusterctl clear group/web)
+  group web is failed: failed: web-server died; the next attempt is at 22:13:21 UTC (next: clusterctl clear group/web)
     may n1: preference 1
     may n2: preference 2
     may n3: preference 3

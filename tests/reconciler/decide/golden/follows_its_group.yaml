@@ -8,5 +8,5 @@ scene:
 - own: [n2, db, epoch: 2]
 - status: [n2, 2, db]
 decides: |
-  group app: n1 is asked to stop and release it: must be with group db, which is on n2
+  group app: n1 is asked to stop and release it: the group must run with group db, which is on n2
   here: run group app at epoch 1 ()

@@ -8,6 +8,6 @@ scene:
 - members_answer: n1
 decides: |
   server n3 is asked through the store whether it lives
-  group web is blocked: n2 owns the group and is not proven stopped; fencing n2 would lose the store's quorum (other members that answer: 1) (next: clusterctl fence confirm n2)
+  group web is blocked: n2 owns the group and is not proven stopped; fencing n2 would lose the store's quorum (other etcd members responding: 1) (next: clusterctl fence confirm n2)
   does: open the session to the fence device of n2
   does: open the session to the fence device of n3

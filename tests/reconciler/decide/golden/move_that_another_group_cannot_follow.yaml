@@ -7,6 +7,6 @@ scene:
 - own: [n1, db]
 - operation: [move, group/db, to: n3]
 decides: |
-  operation move group/db is failed: n3 cannot run group db (n3: group app must be with it and may not run there)
+  operation move group/db is failed: n3 cannot run group db (n3: the colocated group app may not run there)
   here: run group app at epoch 1 ()
   here: run group db at epoch 1 ()

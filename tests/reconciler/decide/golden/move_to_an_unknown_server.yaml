@@ -3,5 +3,5 @@ scene:
 - own: n1
 - operation: [move, group/web, to: n9]
 decides: |
-  operation move group/web is failed: n9 cannot run group web (it is not among the servers of group web)
+  operation move group/web is failed: n9 cannot run group web (it is not in the server list of group web)
   here: run group web at epoch 1 ()

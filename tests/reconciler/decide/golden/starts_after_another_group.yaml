@@ -7,7 +7,7 @@ scene:
 - own: [n1, db]
 - own: [n3, db, epoch: 2]
 decides: |
-  group app is offline: first start; waits for group db to be online, since 22:13:20 UTC; at 22:18:20 UTC it starts anyway (next: clusterctl why group/db)
+  group app is offline: first start; waiting for group db to be online since 22:13:20 UTC; at 22:18:20 UTC it starts anyway (next: clusterctl why group/db)
     may n1: preference 1
     may n2: preference 2
     may n3: preference 3

@@ -7,5 +7,5 @@ scene:
 - own: [n1, db]
 - operation: [stop, group/db]
 decides: |
-  operation stop group/db is pending: waits for group app to stop, since 22:13:20 UTC; at 22:43:20 UTC it stops anyway
+  operation stop group/db is pending: waiting for group app to stop since 22:13:20 UTC; at 22:43:20 UTC it stops anyway
   here: run group db at epoch 1 ()

@@ -6,7 +6,7 @@ scene:
 - group: [db, startup: manual]
 - waiting: [app, 300]
 decides: |
-  group app: given to n1 at epoch 1, proof never-owned: first start; without db, which is not online
+  group app: given to n1 at epoch 1, proof never-owned: first start; starting without db, which is not online
     may n1: preference 1
     may n2: preference 2
     may n3: preference 3

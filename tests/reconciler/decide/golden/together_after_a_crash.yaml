@@ -11,7 +11,7 @@ scene:
 decides: |
   group db: given to n2 at epoch 2, proof fenced: n3 was fenced
     may n2: preference 2
-    may n1: preference 1; but group app must be with it and may not run there
+    may n1: preference 1; but the colocated group app may not run there
     no  n3: fenced
   group app: given to n2 at epoch 2, proof fenced: n3 was fenced
     may n2: preference 2

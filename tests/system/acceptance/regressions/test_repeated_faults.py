@@ -30,7 +30,7 @@ def test_six_crashes_of_the_owner_cause_no_backoff(cluster):
         cluster.wait_group(not_on=owner, timeout_s=120)
         cluster.wait_new_boot(owner, boot)
     reasons = [text for event in cluster.events("group_judged") for text in event["reasons"]]
-    assert not [text for text in reasons if "next try" in text]
+    assert not [text for text in reasons if "next attempt" in text]
     assert cluster.events("group_owners_lost")
 
 
