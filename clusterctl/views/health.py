@@ -239,7 +239,7 @@ def _of_operations(records: StoredRecords) -> list[Attention]:
         Attention(
             Severity.WARNING,
             operation.target,
-            f"the {operation.kind} that {operation.who} asked for {operation.result}",
+            f"the {operation.kind} requested by {operation.who} is pending: {operation.result}",
             "clusterctl operation list",
         )
         for operation in records.operations.values()

@@ -44,10 +44,12 @@ def test_a_failure_is_said_once(cluster: FakeCluster) -> None:
 
 
 def test_a_request_that_waits_is_shown(cluster: FakeCluster) -> None:
-    asked = {"who": "ann", "result": "waits for group db"}
+    asked = {"who": "ann", "result": "waiting for group db"}
     start = Operation(id="01", kind=OperationKind.START, target="group/web", **asked)
     cluster.online().put(KEYS.operation("01"), start)
-    assert "the start that ann asked for waits for group db" in cluster.run("status").out
+    assert (
+        "the start requested by ann is pending: waiting for group db" in cluster.run("status").out
+    )
 
 
 def test_a_lost_quorum_is_critical(cluster: FakeCluster) -> None:

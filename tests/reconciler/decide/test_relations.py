@@ -84,8 +84,10 @@ def test_who_cannot_follow_runs_on_and_that_is_said() -> None:
     assert found is not None
     assert found.phase is Phase.ONLINE
     assert found.reasons == (
-        "the group must run with group db, which is on n2; "
-        "it stays on n1 until a suitable server can run it",
+        (
+            "the group must run with group db, which is on n2; "
+            "it stays on n1 until a suitable server can run it"
+        ),
     )
 
 
