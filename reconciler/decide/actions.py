@@ -11,7 +11,7 @@ from reconciler.decide.records import Cause, FenceIntent, Record
 
 @dataclass(frozen=True, slots=True)
 class Reason:
-    """The explanation of an action, emitted as the event `name` after the action is taken."""
+    """Explains an action. The reason is emitted as the event `name` after the action is taken."""
 
     name: str
     fields: tuple[tuple[str, Any], ...] = ()
@@ -49,7 +49,7 @@ class Write:
 
 @dataclass(frozen=True, slots=True)
 class ExecuteFence:
-    """An order to fence the server that `intent` names.
+    """An order to carry out the stored fence request `intent`.
 
     The agent powers the server off, verifies the fence device's report, and probes the addresses of
     the server's groups. `known` has the facts that tell whether a fence device belongs to that
@@ -77,7 +77,7 @@ class PrepareFence:
 
 @dataclass(frozen=True, slots=True)
 class PowerOn:
-    """Power a server on again after the fence identified by `FenceRecord.at_wall`."""
+    """An order to power a server on after the fence identified by `FenceRecord.at_wall`."""
 
     server: str
     fenced_wall: float = 0.0
@@ -85,7 +85,7 @@ class PowerOn:
 
 @dataclass(frozen=True, slots=True)
 class ProbeAddresses:
-    """Probe whether any host on the network still answers for these addresses."""
+    """An order to probe whether any host on the network still answers for these IP addresses."""
 
     operation: str
     addresses: tuple[str, ...]
@@ -98,14 +98,14 @@ class AskMembers:
 
 @dataclass(frozen=True, slots=True)
 class MoveStoreLeader:
-    """Transfer the etcd leadership to this server's member."""
+    """An order to transfer the etcd leadership to the given server's member."""
 
     server: str
 
 
 @dataclass(frozen=True, slots=True)
 class StretchDeadline:
-    """An order to extend the dead-man deadline while the agent is down for maintenance.
+    """An order to extend the dead-man timer while the agent is stopped for maintenance.
 
     The new deadline is a monotonic time; 0 cancels the extension. `hold` identifies the `agent
     hold` request. Repeating the same request does not change the deadline that it first set.

@@ -180,7 +180,7 @@ def _as_deputy(snapshot: Snapshot, base: Decision, fencing: FencingPlan) -> Deci
     """Return the decision of a server that suspects the coordinator of having failed.
 
     This server first asks the coordinator to prove that it is alive. Without an answer, it takes
-    over the role in the transaction that stores the intent to fence the old coordinator. Within
+    over the role in the transaction that stores the request to fence the old coordinator. Within
     `stallTolerance` it takes over without fencing, so that decisions continue.
     """
     own = base.own_writes + fencing.results + fencing.challenges
@@ -285,7 +285,7 @@ def _plan_groups(
 
 
 def _compared(writes: list[Write]) -> int:
-    """Return how many keys a transaction with these writes compares."""
+    """Return the number of key comparisons in an etcd transaction with these writes."""
     return len({w.key for w in writes} | {key for w in writes for key, _ in w.depends})
 
 
@@ -297,7 +297,7 @@ def _care_for_store(snapshot: Snapshot, barrier: str | None) -> tuple[Effect, ..
 
 
 def _with_results(snapshot: Snapshot, results: tuple[Write, ...]) -> Snapshot:
-    """Return the snapshot as it will be once this decision's own fence results are stored."""
+    """Return a copy of the snapshot that includes the fence results this decision will store."""
     if not results:
         return snapshot
     fences = dict(snapshot.fences)
@@ -368,7 +368,7 @@ def _group(
 
 
 def _while_maybe_replaced(case: GroupCase, reason: str) -> GroupPlan:
-    """Return a restricted plan for a group, while another store may have replaced this one.
+    """Return a restricted plan for a group while this etcd cluster may have been replaced.
 
     The group stays with its owner if that server is present. It can be stopped, but it is not given
     to another server.
@@ -386,7 +386,7 @@ def _while_maybe_replaced(case: GroupCase, reason: str) -> GroupPlan:
 
 
 def _without_specs(known: Snapshot, keys: Keys) -> list[Write]:
-    """Return the writes for groups that were deleted."""
+    """Return the writes that stop and release the groups that were deleted from the specs."""
     writes: list[Write] = []
     for name in sorted(filterfalse(known.specs.groups.__contains__, known.ownerships)):
         if len(writes) >= WRITES_PER_DECISION:
@@ -451,10 +451,10 @@ def _verdict_write(
 
 
 def _loss_warning(verdict: Verdict, stored: Stored[Verdict] | None) -> Reason | None:
-    """Return a warning event if yet another server was lost while it owned the group.
+    """Return a warning event if several servers in a row were lost while they ran the group.
 
-    Return None if the loss was already reported, if too few servers were lost, or if the verdict
-    has reasons and therefore its own event.
+    Return None if this was already reported, if too few servers were lost, or if the group's status
+    has other reasons and therefore its own event.
     """
     last = verdict.failures[-1] if verdict.failures else None
     if last is None or verdict.reasons or (stored is not None and last in stored.record.failures):

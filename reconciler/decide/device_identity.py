@@ -1,4 +1,4 @@
-"""Tells which server a fence device belongs to, by the GUID that it reports."""
+"""Identifies the server that a fence device controls, by the GUID that the device reports."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -35,11 +35,11 @@ class Known:
         return typed if typed is not None else dict(self.found).get(outlets)
 
     def is_anothers(self, guid: str | None) -> bool:
-        """Return whether a device with this GUID surely belongs to another server."""
+        """Return whether a fence device with this GUID is known to control another server."""
         return guid is not None and not says_nothing(guid) and is_among(guid, self.others)
 
     def identifies(self, guid: str | None, expected: str | None, outlets: str) -> bool:
-        """Return whether a device with this GUID surely belongs to this server and is trusted."""
+        """Return whether a device with this GUID is trusted and known to control this server."""
         if guid is None or is_among(guid, self.others) or outlets in self.lying:
             return False
         own = expected or self.uuid

@@ -1,4 +1,4 @@
-"""Derives the effective specs, which decisions use, from those that a user applied."""
+"""Derives the specs that decisions use from the specs that the user applied."""
 
 from reconciler.decide.mirrors.hybrid import with_standby_sides
 from reconciler.decide.snapshot import Specs
@@ -6,10 +6,7 @@ from specs.spec_set import SpecSet
 
 
 def specs_of(found: SpecSet, revision: int) -> Specs | None:
-    """Return the given specs together with the groups that are derived from them.
-
-    Return None if the given specs contain no Cluster object.
-    """
+    """Return the applied specs plus the standby groups of hybrid disks; None without a Cluster."""
     if found.cluster is None:
         return None
     return with_standby_sides(

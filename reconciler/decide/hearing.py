@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 @dataclass(frozen=True, slots=True)
 class PathView:
-    """One heartbeat path: when it was last heard, and how many heartbeats are missing now."""
+    """The state of a heartbeat path: when the last heartbeat arrived, and how many are missing."""
 
     heard_at: float | None
     missed: int

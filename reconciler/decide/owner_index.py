@@ -1,4 +1,4 @@
-"""Keeps the groups of each owner up to date, so that a decision need not go through all groups."""
+"""Maintains an index of groups by owner, so that a decision need not scan all groups."""
 
 from collections.abc import Iterable
 

@@ -82,7 +82,7 @@ class Settled:
         )
 
     def note(self, case: GroupCase, plan: GroupPlan) -> None:
-        """Mark the group as settled, if its plan is empty and nothing else is likely to move it."""
+        """Skip the group in later decisions, if it needs no action and is unlikely to move."""
         snapshot, name, owner = case.snapshot, case.name, case.owner
         if owner is None or plan != _NOTHING or availability(snapshot, owner) is not None:
             return

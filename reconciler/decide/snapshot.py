@@ -62,7 +62,7 @@ R = TypeVar("R", bound=Record)
 
 @dataclass(frozen=True, slots=True)
 class Stored(Generic[R]):
-    """A record as stored, and when this server first saw this version of it."""
+    """A record from the store, with the time at which this server first saw this version of it."""
 
     record: R
     mod_revision: int
@@ -110,7 +110,7 @@ class Specs:
 
     @cached_property
     def promises_needed(self) -> frozenset[tuple[str, Expiry]]:
-        """The (server, expiry) pairs of servers that may run a group relying on self-fencing."""
+        """The servers that may have to fence themselves for a group, as (server, expiry) pairs."""
         return frozenset(
             (server, expiry)
             for name, expiry in self.expiries.items()
@@ -161,7 +161,7 @@ class Specs:
         return {}
 
     def network_of(self, address: str) -> str:
-        """Return the narrowest network of the Cluster that has this IP address; "" if none has."""
+        """Return the Cluster's most specific network that contains the IP address, or ""."""
         if address not in self._networks:
             plain, declared = ipaddress.ip_address(address), self.cluster.spec.networks
             subnets = ((ipaddress.ip_network(one.cidr), one.name) for one in declared)
@@ -209,7 +209,7 @@ def _digest(text: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class StoreMember:
-    """A voting member of the store: the server that runs it, and when it answered last."""
+    """A voting etcd member: the server that runs it, and when it last answered."""
 
     server: str
     answered_at: float | None
@@ -247,7 +247,7 @@ class LocalGroup:
 
 @dataclass(frozen=True, slots=True)
 class LocalFence:
-    """The result of the fence that this server executed for the intent with this nonce."""
+    """The result of a fence that this server carried out. `nonce` identifies the fence request."""
 
     outcome: FenceOutcome
     detail: str
@@ -265,7 +265,7 @@ class LocalProbe:
 
 @dataclass(frozen=True, slots=True)
 class OwnSession:
-    """This agent's session. `valid_until` is computed from the send time of the last renewal."""
+    """This agent's store session. `valid_until` counts from the sending of the last renewal."""
 
     incarnation: str
     lease: int

@@ -18,10 +18,7 @@ CATALOGUE: Mapping[str, EventType] = {
 
 
 def severity_of(name: str) -> Severity:
-    """Return the event's severity.
-
-    An unknown event name, which may come from a newer agent, has the severity WARNING.
-    """
+    """Return the event's severity; WARNING for an unknown event, as from a newer agent."""
     entry = CATALOGUE.get(name)
     return entry.severity if entry else Severity.WARNING
 

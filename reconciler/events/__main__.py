@@ -1,7 +1,6 @@
 """Writes docs/reference/events.md from the catalogue: `python -m reconciler.events [--check]`.
 
-With `--check` nothing is written, and the exit code is 1 when the page is not what the catalogue
-says.
+With `--check` nothing is written, and the exit code is 1 if the page is out of date.
 """
 
 import argparse

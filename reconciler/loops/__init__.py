@@ -1,1 +1,1 @@
-"""The agent's async loops: they observe, call `decide`, and act, all through ports."""
+"""Contains the agent's async loops, which observe the cluster, call `decide`, and act on it."""

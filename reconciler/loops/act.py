@@ -75,10 +75,7 @@ class Quiet:
         self._until = float("-inf")
 
     def lasts(self) -> bool:
-        """Return True if the cached decision is still valid.
-
-        After False, the caller must make a new decision immediately.
-        """
+        """Return whether the cached decision is valid. If not, the caller must decide at once."""
         before, self._inputs = self._inputs, self._state.calm_inputs()
         if before is None or before != self._inputs:
             self._until = float("-inf")
@@ -90,7 +87,7 @@ class Quiet:
 
 
 class LocalLoop:
-    """Tells the group runners what to do, and resets the machine if necessary."""
+    """Passes each local group's desired state to its `GroupRunner`, and resets the machine."""
 
     def __init__(
         self,
@@ -273,8 +270,8 @@ class CoordinationLoop:
     def _shared(self, snapshot: Snapshot, decision: Decision) -> Transaction:
         """Return one transaction with all writes of the coordinator.
 
-        The transaction requires the coordinator key and the fence slot to be unchanged. It
-        therefore fails on a server that is being fenced or is no longer the coordinator.
+        The transaction requires the coordinator key and the current fence request to be unchanged.
+        It therefore fails on a server that is being fenced or is no longer the coordinator.
         """
         keys, slot, holder = self._state.keys, snapshot.fence_slot, snapshot.coordinator
         life = snapshot.store_life
@@ -362,7 +359,7 @@ async def wait_for(state: AgentState, event: asyncio.Event, seconds: float) -> N
 
 
 async def until_next_look(state: AgentState, event: asyncio.Event, period_s: float) -> None:
-    """Wait until the event is set, or a periodic check is due; see `AgentState.next_look`."""
+    """Wait until the event is set, or until the agent's next periodic check is due."""
     await wait_for(state, event, state.next_look(period_s))
 
 
@@ -381,9 +378,9 @@ def _depends(write: Write) -> tuple[Unchanged, ...]:
 
 
 def _guard(operations: Sequence[Put | Delete]) -> str | None:
-    """Return the key whose nonce shows whether the transaction was committed.
+    """Return the key to read back to learn whether an unanswered transaction was committed.
 
-    Every put carries a nonce. A transaction without any put is tried only once.
+    Every put carries a nonce for that purpose. A transaction without any put is tried only once.
     """
     return next((op.key for op in operations if isinstance(op, Put)), None)
 

@@ -38,10 +38,10 @@ from specs.resource import Resource, ResourceSpec
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AgentPorts:
-    """The ports that only some of the agent's loops need. Shared ports are in `AgentState`.
+    """The I/O interfaces that only some loops need. Shared interfaces are in `AgentState`.
 
-    No field has a default, because an agent with a missing port would run but silently skip part of
-    its work.
+    No field has a default, because an agent with a missing interface would run but silently skip
+    part of its work.
     """
 
     version: str

@@ -17,7 +17,7 @@ POLL_S = 1.0
 
 
 class ConfirmLoop:
-    """Checks this server's ownerships in the store for as long as the heartbeat daemon asks."""
+    """Checks in the store that this server still owns its groups, for the heartbeat daemon."""
 
     def __init__(self, state: AgentState) -> None:
         self._state = state

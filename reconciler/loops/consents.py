@@ -81,7 +81,7 @@ class StoreConsents:
         return found
 
     async def _former_user(self, disk: str, consent: str) -> str:
-        """Return the resource that used this consent for this disk, or ""."""
+        """Return the resource that already formatted this disk with this `formatConsent`, or ""."""
         try:
             listing = await self._state.store.list(self._state.keys.consent(""))
             records = [FormatConsents.from_bytes(item.value) for item in listing.items]
@@ -137,7 +137,7 @@ class StoreConsents:
 
 @dataclass(frozen=True, slots=True)
 class _Found:
-    """A disk's consent record, and the conditions for adding a consent to it."""
+    """A disk's record of used format consents, and the comparisons needed to update it safely."""
 
     resource: str
     epoch: int

@@ -89,7 +89,7 @@ class CrmTools:
 
 
 def view_of(snapshot: Snapshot) -> ClusterView:
-    """Return the view of the cluster that the crm tools get."""
+    """Return the cluster state that tools such as crm_attribute show to resource agents."""
     servers = tuple(sorted(snapshot.specs.servers))
     return ClusterView(
         me=snapshot.me,

@@ -26,7 +26,7 @@ _Kept = tuple[Snapshot, Decision, Sequence[Reason]]
 
 
 class DecisionLog:
-    """Records decisions. Their tables are copied at once, and written to disk later."""
+    """Records decisions for replay. Their inputs are copied at once, and written to disk later."""
 
     def __init__(self, state_directory: Path, clock: Clock, version: str) -> None:
         self._directory, self._clock, self._version = state_directory, clock, version

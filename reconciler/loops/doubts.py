@@ -10,7 +10,7 @@ from reconciler.decide.servers.membership import hears_too_few
 
 
 class Doubts:
-    """When each current suspicion of another server began, on this server's clock."""
+    """Records since when each other server has been suspected of failure, on the local clock."""
 
     def __init__(self) -> None:
         self.suspected_at: dict[str, float] = {}

@@ -86,7 +86,7 @@ class FactsLoop:
         await state.store.commit(Transaction((), (put,)))
 
     async def _store_ms(self) -> float:
-        """Return the duration of the slowest of several reads that need a majority of the store."""
+        """Return the milliseconds taken by the slowest of several quorum reads from the store."""
         state, slowest = self._state, 0.0
         for _ in range(STORE_TRIES):
             began = state.clock.now()

@@ -40,8 +40,6 @@ async def kill_without_storage(
         elif since is None:
             since = clock.now()
         elif clock.now() - since >= GRACE_S:
-            await slot.kill(
-                epoch, f"the resource did not stop within {GRACE_S:g} s after its storage failed"
-            )
+            await slot.kill(epoch, f"its storage failed, and it did not stop within {GRACE_S:g} s")
             since = None
         await clock.sleep(POLL_INTERVAL_S)

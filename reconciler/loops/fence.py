@@ -1,7 +1,7 @@
 """Carries out fencing: powers servers off and on, judges the result, and probes addresses.
 
-Each agent executes an intent once. The outcome goes into the agent's state; this module writes
-nothing to the store.
+Each fence request is carried out only once. The outcome goes into the agent's state; this module
+writes nothing to the store.
 """
 
 import asyncio

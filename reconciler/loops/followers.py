@@ -39,7 +39,7 @@ class FollowLoop:
         self._revision: int | None = None
 
     async def run(self) -> None:
-        """Run forever. A failed task is reported, and restarted at the next check."""
+        """Keep the background tasks running. A failed task is reported, and restarted later."""
         try:
             while True:
                 self._wake.clear()

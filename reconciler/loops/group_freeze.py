@@ -1,4 +1,4 @@
-"""Tells a group's runner whether the heartbeat daemon has frozen the group.
+"""Tracks whether the heartbeat daemon has frozen a group's processes; see `pulse.freezing`.
 
 See `pulse.freezing`.
 """
@@ -12,7 +12,7 @@ END_S = 2.0
 
 
 class GroupFreeze:
-    """The freeze of one group on this server."""
+    """Tells whether a group's processes are frozen because this server is isolated."""
 
     def __init__(self, group: str, state: AgentState) -> None:
         self._group, self._state = group, state
@@ -24,7 +24,7 @@ class GroupFreeze:
 
     @property
     def thawed_at(self) -> float:
-        """When the group was last thawed."""
+        """The time at which the group's frozen processes were last resumed."""
         return self._state.peers.view().thawed_at.get(self._group, float("-inf"))
 
     async def until_thawed(self) -> None:

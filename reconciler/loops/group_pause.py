@@ -1,4 +1,4 @@
-"""Watches the resources of a paused group, and changes none of them."""
+"""Observes the resources of a group in maintenance mode, without changing them."""
 
 from collections.abc import Callable
 
@@ -9,7 +9,7 @@ from reconciler.ports.driver import KeepsUp, Permit, ResourceState
 
 
 class GroupPause:
-    """The pause of one group on this server. While `is_on`, its runner only observes."""
+    """The maintenance mode of a local group. While `is_on`, its resources are only observed."""
 
     def __init__(
         self, here: GroupSlots, freeze: GroupFreeze, permit: Callable[[int], Permit]

@@ -135,7 +135,7 @@ class GroupRunner:
         return True
 
     def runs(self, resource: str) -> bool:
-        """Return whether the resource came up here and is not waiting for a retry."""
+        """Return whether the resource has started on this server and is not waiting for a retry."""
         return resource in self.slots and resource not in self._start.retries
 
     def fail(self, reason: str) -> bool:
@@ -381,7 +381,7 @@ class GroupRunner:
             self._beside = None
 
     def _is_alarmed(self) -> bool:
-        """Return whether the background start of new resources has ended, or a retry is due.
+        """Return whether the background start of new resources has ended, or a start retry is due.
 
         If the background start failed, its exception is raised.
         """
@@ -392,7 +392,7 @@ class GroupRunner:
         return self._beside is None and self._start.retries.next_in() == 0.0
 
     async def _watch(self, want: LocalWant, revision: int) -> None:
-        """Wait until a resource has deviated, or the spec or the desired state has changed."""
+        """Wait until a resource fails or drifts, or the spec or the desired state changes."""
 
         def is_calm() -> bool:
             same = self._want == want and self._revision == revision
@@ -426,7 +426,7 @@ class GroupRunner:
                 return
 
     async def _deviates(self, name: str) -> bool:
-        """Check a resource, and return True if it needs a restart or has failed the group."""
+        """Check a resource, and return True if it needs a restart or has made the group fail."""
         slot = self.slots[name]
         observation = await self._freeze.look_at(slot)
         disks = await self._disk_problems(slot.resource, observation.state)
@@ -496,7 +496,7 @@ class GroupRunner:
         await self._deactivate(names, self._epoch)
 
     async def _disk_problems(self, resource: Resource, found: ResourceState) -> tuple[str, ...]:
-        """Check the system disk when a mirror has failed. The periodic check may come too late."""
+        """Check the system disk right after a mirror failure; the periodic check may be late."""
         if found in (ResourceState.ACTIVE, ResourceState.UNKNOWN) or resource.spec.mirror() is None:
             return ()
         known = self._state.readiness.disk_problems if self._state.readiness else ()
@@ -511,7 +511,7 @@ class GroupRunner:
 
     @property
     def restarts_left(self) -> int:
-        """How many restarts in place are left on this server within the group's window."""
+        """The number of local restarts that the group's `restarts` limit still allows."""
         group = self._group_spec()
         if group is None:
             return 0

@@ -1,8 +1,4 @@
-"""The resources of one group that run, or may run, on this server.
-
-This module tracks those resources and stops them in order. The group's runner decides when to stop
-them.
-"""
+"""Tracks the resources of one group that run, or may run, here, and stops them in order."""
 
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
@@ -48,7 +44,7 @@ class GroupSlots:
                 self.rested.pop(name, None)
 
     async def look_at(self, waiting: Mapping[str, Resource]) -> None:
-        """Observe resources that are waiting for their dependencies.
+        """Check the state of resources that wait for their dependencies; usually they are stopped.
 
         Usually they are not running.
         """
@@ -138,10 +134,7 @@ class GroupSlots:
     def remember(
         self, resources: Mapping[str, Resource], epoch: int, came_up: Mapping[str, str]
     ) -> None:
-        """Save the list of started resources durably, for the next agent on this server.
-
-        Raises `ResourceError`.
-        """
+        """Save the list of started resources to disk for the next agent. Raises `ResourceError`."""
         dumped: dict[str, Any] = {
             name: resource.model_dump(mode="json", by_alias=True)
             for name, resource in resources.items()

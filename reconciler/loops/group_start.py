@@ -52,7 +52,7 @@ class GroupStart:
         self.was_online = False
 
     def adopt(self, came_up: Mapping[str, str]) -> None:
-        """Restore the list of resources that an earlier agent saw come up at this epoch."""
+        """Restore the list of successfully started resources after a restart of the agent."""
         self.came_up = dict(came_up)
         self.was_online = bool(came_up)
 
@@ -69,7 +69,7 @@ class GroupStart:
         return name in self.came_up or not self.came_up
 
     def proven(self, resources: Mapping[str, Resource], want: LocalWant) -> frozenset[str]:
-        """Return the names of resources that once came up with these specs, on any server."""
+        """Return the resources that have ever started with their current spec, on any server."""
         if want.proven is None and not self.was_online:
             return frozenset(resources)  # granted by an older coordinator, which does not say
         digests = {*self.came_up.values(), *(want.proven or ())}
@@ -224,10 +224,7 @@ class GroupStart:
     async def _activate(
         self, resources: Mapping[str, Resource], epoch: int
     ) -> dict[str, ResourceError]:
-        """Start these resources in parallel.
-
-        Return the failed ones with their errors. Raises `PermitExpired`.
-        """
+        """Start these resources in parallel, and return the errors. Raises `PermitExpired`."""
         self._here.hold(resources)
         specs, permit = self._state.specs, self._permit(epoch)
         group = specs.groups.get(self._here.group) if specs else None

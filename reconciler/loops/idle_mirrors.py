@@ -25,7 +25,7 @@ Roles = tuple[int, int]
 class Seen(NamedTuple):
     """What is known about one side of a hybrid disk.
 
-    `roles` are the roles under which it was seen (`MirrorStatus.roles`). `mirror` was read from a
+    `roles` are the epochs of the disk's two groups at the time of reading. `mirror` was read from a
     disk that no server uses; `problem` says why that failed.
     """
 
@@ -38,7 +38,7 @@ NOTHING = Seen()
 
 
 class IdleMirrors:
-    """Reads each unused hybrid disk once, and again whenever its roles have changed.
+    """Reads each unused hybrid disk's metadata once, and again if its groups' epochs change.
 
     A disk that cannot be read is tried again.
     """

@@ -203,7 +203,7 @@ def _within(at: float | None, now: float, seconds: float) -> bool:
 
 
 def _is_alive(peer: PeerView, view: PeersView, limit_s: float) -> bool:
-    """Return whether the peer is heard on some path, so that it is neither stalled nor dead."""
+    """Return whether the peer's heartbeats arrive on at least one path."""
     return not peer.silent and _within(peer.heard_at, view.taken_at, limit_s / 2)
 
 

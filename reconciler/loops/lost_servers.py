@@ -1,4 +1,4 @@
-"""Reports a silent server as lost once its tolerance has expired or it is being fenced."""
+"""Reports a server as lost once it is being fenced, or was silent beyond `stallTolerance`."""
 
 from collections.abc import AsyncIterator
 
@@ -11,7 +11,7 @@ from reconciler.loops.state import AgentState
 async def losses(
     state: AgentState,
 ) -> AsyncIterator[tuple[Snapshot, frozenset[str], frozenset[str]]]:
-    """Yield once per server loss: a snapshot, all lost servers, and the newly lost ones."""
+    """Yield (snapshot, all lost servers, newly lost servers) each time that a server is lost."""
     wake, before, due = state.new_wake(), frozenset[str](), None
     while True:
         if due is None:

@@ -33,7 +33,7 @@ class MirrorCheckpointLoop:
             await self._state.clock.sleep(RETRY_S if self._revision is None else INTERVAL_S)
 
     async def step(self) -> None:
-        """Publish the counters that have risen. Raises `NotRead` and `StoreError`."""
+        """Store the mirror counters that have increased. Raises `NotRead` and `StoreError`."""
         state = self._state
         key = state.keys.mirror_checkpoints(state.me)
         # A snapshot with memory resets this agent too. It then has to open a new session.

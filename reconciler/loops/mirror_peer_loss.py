@@ -27,7 +27,7 @@ class MirrorPeerLoss:
         self._state, self._mirrors = state, mirrors
 
     async def run(self) -> None:
-        """Run forever. Each time a server is lost, its mirror connections are closed once."""
+        """Close the mirror connections to each lost server, once per loss. Never returns."""
         async for snapshot, lost, new in losses(self._state):
             names = mirrors_without(snapshot, lost, new)
             await asyncio.gather(*(self._cut(name) for name in names))

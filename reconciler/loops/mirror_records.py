@@ -24,7 +24,7 @@ SOURCE_POLL_S = 0.1
 
 @dataclass(frozen=True, slots=True)
 class _Seen:
-    """The records that a commit is conditional on. `at` are the revisions of the three keys."""
+    """The three records that a mirror commit depends on. `at` holds their store revisions."""
 
     at: tuple[int, ...]
     ownership: Ownership | None
@@ -51,7 +51,7 @@ class StoreMirrorRecords:
         return _current(found[1])
 
     async def _until_decided(self, name: str) -> None:
-        """Wait until the source side is chosen for a mirror that is new in a running group.
+        """Wait until the coordinator has chosen the side with the valid data for a new mirror.
 
         A renamed mirror counts as new.
         """

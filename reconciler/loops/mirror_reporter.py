@@ -55,7 +55,7 @@ class MirrorReporter:
         self._names: tuple[int, tuple[str, ...]] = (-1, ())
 
     async def run(self) -> None:
-        """Run forever. An engine that does not answer is reported, and the loop continues."""
+        """Poll the mirror engines forever. An engine that does not answer is reported as such."""
         while True:
             self._wake.clear()
             self._new_specs.clear()
@@ -91,7 +91,7 @@ class MirrorReporter:
                 return
 
     def _mirrored(self, snapshot: Snapshot) -> tuple[str, ...]:
-        """Return the mirrors that this server has a side of, cached per spec revision."""
+        """Return the mirrors that have a disk on this server, cached per spec revision."""
         if self._names[0] != snapshot.specs.revision:
             me = snapshot.me
             found = (
@@ -131,7 +131,7 @@ class MirrorReporter:
         self._state.mirror_sides_known = True
 
     def _report_lost_lineage(self, side: MirrorStatus) -> None:
-        """Emit an event when a formerly mirrored disk is from now on treated as unknown data."""
+        """Emit an event when a disk is no longer recognised as a copy of its mirror."""
         name = side.resource
         if name not in self._mirrored_disks:
             stored = self._state.cache.mirror_status.get((self._state.me, name))
@@ -145,7 +145,7 @@ class MirrorReporter:
     # -- requests ----------------------------------------------------------------------------
 
     def _requests(self, snapshot: Snapshot, name: str) -> list[Operation]:
-        """Return the requests that name this server and were not carried out yet."""
+        """Return the operators' mirror requests that this server has yet to carry out."""
         done = self._results.get(name, {})
         return [
             stored.record
@@ -220,7 +220,7 @@ class MirrorReporter:
         return status.model_copy(update=fields)
 
     def _last_in_sync(self, name: str, view: EngineView) -> float | None:
-        """Return when a side that is no longer connected was last seen with all data, or None."""
+        """Return when the disconnected side of the mirror was last seen in sync, or None."""
         if view.serves or view.header.fresh:
             self._whole.pop(name, None)
             return None
@@ -320,10 +320,7 @@ def unfit(view: EngineView) -> str:
 
 
 def as_of(view: EngineView) -> float | None:
-    """Return the time up to which the secondary has all writes.
-
-    Return None if the secondary is up to date, or if the time is unknown.
-    """
+    """Return the time up to which the secondary has all writes; None if current or unknown."""
     found = view.details.get("data_as_of")
     if view.serves or found is None:
         return None
@@ -335,10 +332,7 @@ def as_of(view: EngineView) -> float | None:
 
 
 def request(operation: Operation, name: str) -> Mapping[str, Any]:
-    """Translate an operator's operation into a request for the mirror engine.
-
-    See `reconciler.mirror.commands`.
-    """
+    """Translate an operator's operation into a request for the mirror engine."""
     kind, confirmed = operation.kind, {"confirm": name, "who": operation.who}
     requests: dict[OperationKind, dict[str, Any]] = {
         KIND.MIRROR_RESYNC: {"do": "resync", "how": operation.how or "difference"},

@@ -92,7 +92,7 @@ class MonitorRun:
         self._publish(self.status)
 
     async def run(self) -> None:
-        """Run forever, one probe after the other."""
+        """Run the monitor's probes one after the other. Never returns."""
         due, is_early, was_failing = 0.0, False, False
         while True:
             since = await self._until_due()
@@ -183,7 +183,7 @@ class MonitorRun:
         return self._runners().get(name)
 
     def _note_offline(self) -> None:
-        """Report the state OFFLINE, except during a restart in place of an online group."""
+        """Report the monitor as OFFLINE, unless its group is only being restarted locally."""
         runner = self._runner_of(self._spec.companion or "")
         if runner is not None and runner.phase is Phase.ONLINE:
             return
@@ -221,7 +221,7 @@ class MonitorRun:
             await asyncio.gather(probe, limit, return_exceptions=True)
 
     def _with_start(self, sample: Sample, since: float) -> Sample:
-        """Apply the startup grace to a failure that could just be a slow start of the target."""
+        """Apply the startup grace period to a failed probe, as the target may be starting."""
         if sample.healthy:
             self._served_since = since
         elif sample.start_grace_s and self._served_since != since:

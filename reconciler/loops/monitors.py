@@ -42,7 +42,7 @@ class MonitorLoop:
         self._runs: dict[str, MonitorRun] = {}
 
     async def run(self) -> None:
-        """Run forever. An error in one monitor is reported, and the others continue."""
+        """Keep a task running for each monitor. An error in one does not affect the others."""
         # Wait for the counters of an earlier agent of this server, which continue.
         await self._state.cache.status_synced.wait()
         try:

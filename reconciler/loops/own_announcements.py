@@ -2,7 +2,7 @@
 
 A server whose link was down has lost its ARP and neighbour entries, and its kernel requests them
 only once a second. Its heartbeats could then be delayed beyond the stall tolerance, even though the
-link is back. An announcement restores its entry for this server at once.
+link is back. A gratuitous ARP or neighbour advertisement restores its entry at once.
 """
 
 import ipaddress
@@ -21,7 +21,7 @@ EVERY_S = 0.1
 
 
 async def announce_during_silences(state: AgentState, network: Network) -> None:
-    """Send announcements during each tolerated silence of another server. Never returns."""
+    """Announce this server's IP addresses whenever a peer's heartbeats stop. Never returns."""
     wake, before = state.new_wake(), set[str]()
     while True:
         await wake.wait()

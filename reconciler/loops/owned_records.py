@@ -13,7 +13,7 @@ _R = TypeVar("_R", bound=Record)
 
 
 class NotRead(Exception):
-    """The store did not answer, or the record cannot be understood. The message is one sentence."""
+    """A record could not be read, because the store did not answer or the record is invalid."""
 
 
 async def read_record(state: AgentState, key: str, model: type[_R]) -> tuple[int, _R | None]:
@@ -33,7 +33,7 @@ async def read_record(state: AgentState, key: str, model: type[_R]) -> tuple[int
 def owns(
     state: AgentState, ownership: Ownership | None, release: Release | None, epoch: int
 ) -> bool:
-    """Return whether this boot of this server still owns the group at `epoch`."""
+    """Return whether this server, in its current boot, still owns the group at `epoch`."""
     if ownership is None or (ownership.owner, ownership.epoch) != (state.me, epoch):
         return False
     is_released = release is not None and release.epoch >= epoch

@@ -1,4 +1,4 @@
-"""Gives monitors of type `external` the failures that were posted for this server."""
+"""Provides monitors of type `external` with the failures that other systems have reported."""
 
 import asyncio
 from collections import defaultdict
@@ -9,7 +9,7 @@ from reconciler.ports.probes import Sample
 
 
 class Posts:
-    """Reads posted failures from the agent's cache of the store."""
+    """Reads the failures reported by external systems from the agent's cache of the store."""
 
     def __init__(self, state: AgentState) -> None:
         self._state = state

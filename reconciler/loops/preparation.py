@@ -23,7 +23,7 @@ KEEP_S = 2.0
 
 @dataclass(slots=True)
 class _Prepared:
-    """The prepared drivers of one group."""
+    """The resource drivers that were prepared for a group that may soon move to this server."""
 
     stage: str
     begun_at: float
@@ -34,7 +34,7 @@ class _Prepared:
 
 
 class Preparation:
-    """Keeps prepared drivers until a group runner takes them or they are no longer needed."""
+    """Keeps prepared resource drivers until their group starts here or they become obsolete."""
 
     def __init__(self, state: AgentState, make_driver: Callable[[Resource], Driver]) -> None:
         self._state, self._make = state, make_driver
@@ -42,7 +42,7 @@ class Preparation:
         self._wanted: frozenset[str] = frozenset()
 
     def driver(self, resource: Resource) -> Driver:
-        """Return the prepared driver of exactly this resource, or a new one."""
+        """Return the driver that was prepared for this resource and spec, or else a new driver."""
         prepared = self._groups.get(resource.spec.group)
         found = prepared.drivers.pop(resource.metadata.name, None) if prepared else None
         return found[1] if found and found[0] == resource else self._make(resource)

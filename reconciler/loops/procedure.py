@@ -1,7 +1,7 @@
 """Takes this server's steps of an update, a reboot or a shutdown (`decide.local.procedure`).
 
 Each step is recorded as begun before it is taken, so that no step is taken twice. An update's
-command runs under a runner, so that it continues even if it replaces or restarts the agent.
+command runs under a supervisor process, so it survives a restart of the agent.
 """
 
 from collections.abc import Awaitable, Callable
@@ -36,8 +36,8 @@ ShutDown = Callable[[bool], Awaitable[None]]
 class ProcedureLoop:
     """Takes this server's steps of the current update, reboot or shutdown.
 
-    Its commands use separate `runners` from the resources, because the dead-man switch must not
-    kill a package manager.
+    Update commands have their own supervisors (`runners`), because the dead-man timer must not kill
+    a package manager.
     """
 
     def __init__(self, state: AgentState, runners: Runners, shut_down: ShutDown) -> None:
@@ -61,9 +61,7 @@ class ProcedureLoop:
             except (StoreError, NotRead) as error:
                 state.events.emit("store_write_failed", error=str(error))
             except PermitExpired:
-                self._problem = (
-                    "the command was not started, because the cluster's state has changed"
-                )
+                self._problem = "the command was not started: the cluster's state has changed"
             except HostError as error:
                 self._problem = str(error)
             await wait_for(state, self._wake, POLL_S)
@@ -88,7 +86,7 @@ class ProcedureLoop:
             await self._end_server(procedure)
 
     def _may_begin(self, procedure: Procedure) -> bool:
-        """Return whether this step of this procedure is still wanted."""
+        """Return whether this step of the update, reboot or shutdown may still begin."""
         snapshot = self._state.snapshot()
         stored = own_turn(snapshot) if snapshot is not None else None
         if snapshot is None or stored is None:
@@ -132,7 +130,7 @@ class ProcedureLoop:
                 raise HostError(f"the command of an earlier update still runs (pid {view.pid})")
 
     async def _result(self, procedure: Procedure) -> CommandResult | None:
-        """Return how the command has ended; None while it runs."""
+        """Return the result of the update command; None while it is still running."""
         view = await self._runners.observe(_name(procedure))
         if view.state in (RunnerState.RUNNING, RunnerState.STOPPING):
             return None

@@ -139,7 +139,7 @@ class PulseSetup:
         )
 
     def _promise(self) -> Session | None:
-        """Return this boot's session, which publishes this server's deadlines to the others."""
+        """Return the store session of this boot, in which this server publishes its timeouts."""
         stored = self._state.cache.maps["sessions"].get(self._state.me)
         mine = stored is not None and stored.record.boot_id == self._state.boot_id
         return stored.record if stored is not None and mine else None
@@ -155,7 +155,7 @@ class PulseSetup:
         return min(wanted, promised, bound[0] if bound else wanted)
 
     def _bound(self) -> tuple[float, float] | None:
-        """Return the maximum dead-man and watchdog timeouts that the groups' grants allow.
+        """Return the maximum dead-man and watchdog timeouts that the local groups' records allow.
 
         Until the store has been read, return the timeouts that the heartbeat daemon currently uses.
         """
@@ -234,7 +234,7 @@ class PulseSetup:
         return {**terms, "exposed": True}
 
     async def announce_thawed(self) -> None:
-        """Announce the addresses of thawed groups, so that clients find them again at once."""
+        """Announce the IP addresses of unfrozen groups, so that clients reach them at once."""
         wake, known = self._state.new_wake(), dict(self._peers.view().thawed_at)
         while True:
             wake.clear()

@@ -111,7 +111,7 @@ class ReadinessLoop:
         self._wake.set()
 
     async def run(self) -> None:
-        """Run forever. If one resource cannot be checked, the loop continues."""
+        """Check prerequisites forever. A resource that cannot be checked does not end the loop."""
         clock, due, revision = self._state.clock, float("-inf"), 0
         while True:
             self._wake.clear()
@@ -239,9 +239,7 @@ class ReadinessLoop:
                 async with asyncio.timeout(TIMEOUT_S):
                     found = await self._checks.check(resource, mounted)
             except TimeoutError:
-                found = _other(
-                    name, f"the prerequisites could not be checked within {TIMEOUT_S:g} s"
-                )
+                found = _other(name, f"its prerequisite check timed out after {TIMEOUT_S:g} s")
             except ResourceError as error:
                 if not applied:
                     return None  # it may need something that is applied together with it
@@ -306,7 +304,7 @@ class ReadinessLoop:
         return found
 
     def _tell(self, before: Mapping[str, tuple[Lack, ...]], new: ServerReadiness) -> None:
-        """Emit an event for each resource whose prerequisites became met or unmet here."""
+        """Emit an event for each resource whose prerequisites went missing or are met again."""
         for name, group in new.checked.items():
             lacks = new.lacks.get(name, ())
             if lacks and lacks != before.get(name):

@@ -1,4 +1,4 @@
-"""The steps of a monitor's recovery that take time: its script, and waiting for a restart.
+"""Runs the slow steps of a monitor's recovery: its script, and the wait for a restart.
 
 Called by `loops.monitor`. Both end early if the group leaves this server, or if an operator's
 request does not wait for them (`preempt`).

@@ -41,7 +41,7 @@ class Drift:
 
 
 class ResourceSlot:
-    """The state of one resource. Its driver is a `binding.BoundDriver`."""
+    """Starts, observes and stops one resource through its driver, and tracks its state."""
 
     def __init__(self, resource: Resource, driver: Driver, state: AgentState) -> None:
         self.resource, self.driver, self._state = resource, driver, state
@@ -70,7 +70,7 @@ class ResourceSlot:
         return self._observed_rule or self.resource.spec.drift_rule
 
     def _follow_rule(self, rule: DriftRule | None) -> None:
-        """Reschedule the repair when the cause of a deviation changes, as when an upgrade ends."""
+        """Reschedule the repair of drift if its cause changes, as when a package upgrade ends."""
         is_new, self._observed_rule = rule != self._observed_rule, rule
         if is_new and rule is not None and self._drift is not None:
             clock = self._state.clock
@@ -150,7 +150,7 @@ class ResourceSlot:
         self._emit("resource_stopped", epoch, duration_ms=round(self.stop_ms, 1))
 
     async def kill(self, epoch: int, reason: str) -> None:
-        """Kill the resource's processes, so that a stop that waits for them ends."""
+        """Kill the resource's processes, so that a pending stop no longer waits for them."""
         if not isinstance(self.driver, Kills):
             return
         group = self.resource.spec.group
@@ -161,7 +161,7 @@ class ResourceSlot:
             )
 
     def is_repaired(self, found: ResourceState) -> bool:
-        """Return whether this deviation is to be repaired.
+        """Return whether the agent should repair this deviation from the resource's spec.
 
         A resource that failed by itself is always repaired.
         """
@@ -206,7 +206,7 @@ class ResourceSlot:
 
     @property
     def was_left(self) -> bool:
-        """Whether drift was tolerated for a while, and is to be repaired now."""
+        """Whether the resource's drift was tolerated for a while, and must now be repaired."""
         drift = self._drift
         return drift is not None and drift.until > drift.since and self.left_s <= 0
 
@@ -220,7 +220,7 @@ class ResourceSlot:
 
     @property
     def left(self) -> str:
-        """A message about drift that is not being repaired, or ""."""
+        """A status message about drift that is deliberately not repaired; "" if there is none."""
         if self._drift is None or not self.is_left:
             return ""
         reason = f": {self.reason}" if self.reason else ""
@@ -234,7 +234,7 @@ class ResourceSlot:
         return self.is_left and self._drift is not None and self._drift.found is state
 
     def note_drift(self, observation: Observation, epoch: int) -> None:
-        """Report drift once for each state that is found."""
+        """Emit an event that the resource differs from its spec, once for each observed state."""
         if self._drift is not None and self._drift.found is observation.state:
             return
         now, pause_s = self._state.clock.now(), self._rule.pause_s

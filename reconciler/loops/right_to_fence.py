@@ -1,4 +1,4 @@
-"""Checks whether an attempt to switch a server off may continue.
+"""Checks whether this server may continue an attempt to fence another server.
 
 The check runs right before each command, and repeatedly while the fence device is working.
 """
@@ -17,10 +17,10 @@ _Result = TypeVar("_Result")
 
 
 class RightToFence:
-    """This server's authority to execute one fence intent.
+    """Tracks whether this server is still authorised to carry out one fence request.
 
-    Once this server's session is gone, other servers may take over the fence slot. So no command
-    may be sent without a session.
+    Once its store session has ended, another server may take over the fence. So no command may be
+    sent without a session.
     """
 
     def __init__(self, state: AgentState, intent: FenceIntent) -> None:
@@ -30,7 +30,7 @@ class RightToFence:
         self._sent = False
 
     def check(self) -> None:
-        """Raise `FenceError` if no command may be sent any more.
+        """Raise `FenceError` if no fence command may be sent any more. May be called from a thread.
 
         Devices call this from a thread.
         """
@@ -43,8 +43,8 @@ class RightToFence:
     async def while_it_lasts(self, work: Coroutine[Any, Any, _Result]) -> _Result:
         """Run `work` while this server may still fence, and return its result.
 
-        `work` is cancelled, and `FenceError` is raised, if this server loses the right to fence.
-        The same happens if the fence is no longer needed and no command has been sent.
+        `work` is cancelled, and `FenceError` is raised, if this server loses that authority. The
+        same happens if the fence is no longer needed and no command has been sent.
         """
         device, watch = asyncio.ensure_future(work), asyncio.ensure_future(self._over())
         try:
@@ -58,7 +58,7 @@ class RightToFence:
             await asyncio.gather(device, watch, return_exceptions=True)
 
     async def _over(self) -> str:
-        """Wait until the right to fence is lost or no longer needed, and return the reason."""
+        """Wait until this server must abort the fence attempt, and return the reason."""
         state = self._state
         while True:
             interval = state.specs.timing.heartbeat_interval if state.specs else 0.1

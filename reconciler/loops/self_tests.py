@@ -112,7 +112,7 @@ class SelfTests:
             state.events.emit(name, server=server, level=level, detail=test.detail)
 
     def _another_level_knows(self, server: str, level: Mapping[str, Any]) -> bool:
-        """Return whether another fencing level can read this device's GUID, unlike `level`.
+        """Return whether another fence level can read this device's GUID, although `level` cannot.
 
         If so, the test of `level` must not erase the GUID that the other level found.
         """
@@ -125,7 +125,7 @@ class SelfTests:
     def _problem(
         self, server: str, level: Mapping[str, Any], result: SelfTest, owner: str, *, ran: bool
     ) -> str:
-        """Return why a device that answers cannot be relied on, or ""."""
+        """Return why a fence device that responds cannot be trusted; "" if it can."""
         typed, stored = typed_guid(level), self._identity(server)
         if result.guid is not None and typed is not None:
             if not same_guid(result.guid, typed):

@@ -222,7 +222,7 @@ class SessionLoop:
         await self._rest(state.next_look(timing.session_renewal))
 
     async def _rest(self, duration_s: float) -> None:
-        """Wait until the next renewal.
+        """Wait until the next lease renewal is due.
 
         Return at once after a stall of this server, or if the store has ended the session.
         """
@@ -329,7 +329,7 @@ class RereadLoop:
 
 
 class AnswerLoop:
-    """Answers liveness challenges, with priority over all other work."""
+    """Answers other servers' liveness checks through the store, before all other work."""
 
     def __init__(self, state: AgentState) -> None:
         self._state = state

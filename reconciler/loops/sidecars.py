@@ -41,7 +41,7 @@ _DEAD = (Standing.FENCED, Standing.OFFLINE)
 
 
 class Sidecars:
-    """Starts, informs and restarts the sidecars of one agent."""
+    """Supervises the agent's HTTP and notification processes, and answers their requests."""
 
     def __init__(
         self, state: AgentState, config: AgentConfig, journal: Journal, version: str

@@ -37,7 +37,7 @@ class StandbyLoop:
         self._found: dict[str, Resource] = {}
 
     async def run(self) -> None:
-        """Run forever. A failed script is reported, and the loop continues."""
+        """Run the standby scripts as they become due. A failed script is only reported."""
         await self._state.cache.status_synced.wait()
         try:
             while True:

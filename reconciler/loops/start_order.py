@@ -1,4 +1,4 @@
-"""The start order of a group's resources: applies `decide.local.ordering` to their specs.
+"""Applies the start order rules of `decide.local.ordering` to the specs of a group's resources.
 
 Every function raises `ResourceError` if the dependencies allow no order.
 """
@@ -15,7 +15,7 @@ DEFAULT_LEVEL = 60
 
 
 def ordered(resource: Resource) -> Ordered:
-    """Return what `decide.local.ordering` needs to know of a resource."""
+    """Return the resource's start level and dependencies, which determine the start order."""
     level = int(getattr(resource.spec, "level", DEFAULT_LEVEL))
     return Ordered(
         level=level,
@@ -62,7 +62,7 @@ def why_unwanted(resources: Mapping[str, Resource], stopped: Collection[str]) ->
 
 
 def levels(resources: Mapping[str, Resource]) -> tuple[tuple[str, ...], ...]:
-    """Return the names in start order. Those in one tuple start in parallel."""
+    """Return the resource names in start order, as tuples of resources that start in parallel."""
     within = {name: ordered(r).within(set(resources)) for name, r in resources.items()}
     try:
         return start_levels(within)

@@ -14,7 +14,7 @@ from specs.resource import Resource
 
 @dataclass(frozen=True, slots=True)
 class _Waiting:
-    """One resource that waits for its next attempt."""
+    """A resource that failed to start and is waiting for its next attempt."""
 
     resource: Resource
     reason: str

@@ -163,7 +163,7 @@ class AgentState:
             event.set()
 
     def use_specs(self, specs: Specs) -> None:
-        """Put these specs into force."""
+        """Make these specs the agent's current specs."""
         self.specs = specs
         for event in self._spec_wakes:
             event.set()
@@ -203,7 +203,7 @@ class AgentState:
             self.renewal_due.set()
 
     def remember_actions(self, actions: tuple[PastAction, ...]) -> None:
-        """Save these final actions durably, then count them. Raises `OSError`."""
+        """Save this server's past final actions to disk and in memory. Raises `OSError`."""
         self.local_state.remember_machine_actions(actions)
         self.machine_actions = actions
 
@@ -305,7 +305,7 @@ class AgentState:
         return self._woken, self.cache.changes, own.incarnation, self.specs.revision, pulse, local
 
     def snapshot(self) -> Snapshot | None:
-        """Return a frozen view of this moment, or None while there are no specs to decide by."""
+        """Return an immutable snapshot of the agent's state; None until the specs are read."""
         view, now = self.peers.view(), self.clock.now()
         self._note_pause(view, now)
         if self.specs is None or not self.cache.synced.is_set():

@@ -72,7 +72,7 @@ class StatusLoop:
     async def _gather(self) -> None:
         """Wait briefly to batch changes, because each write wakes all agents.
 
-        A quick start is reported once, at its end, and many starts together.
+        A group that starts quickly is thus reported only once, together with other groups.
         """
         clock = self._state.clock
         if self._starting() > 2:
@@ -221,7 +221,7 @@ class StatusLoop:
         return known if known is not None and known[0] is record else (record, record.to_bytes())
 
     def _reset_is_uncounted(self, group: str) -> bool:
-        """Return whether the group's stored status may record a reset not yet counted.
+        """Return whether the group's stored status may show a server reset that is not counted yet.
 
         After a failed stop resets this server, the status may be the only record of that reset. The
         coordinator counts the reset when it ends the epoch, which can be after the next boot.

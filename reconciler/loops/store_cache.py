@@ -1,7 +1,7 @@
-"""This server's copy of the store's records under run/ and status/.
+"""Keeps this server's cache of the store's records under run/ and status/.
 
-Watches update it, and `AgentState.snapshot` reads it. Decisions use it as a hint; everything that
-has to be proven is compared again in a transaction.
+etcd watches update it. It may be stale, so every record that a decision's safety depends on is
+compared again in the transaction.
 """
 
 import asyncio
@@ -83,7 +83,7 @@ class StoreCache:
                 self.synced.set()
 
     def begin_anew(self) -> None:
-        """Reset the times at which sessions ended, because the watch may have missed changes."""
+        """Reset the recorded end times of sessions, as the watch may have missed changes."""
         self.absent_since.clear()
         self.complete_since = self._clock.now()
 

@@ -1,4 +1,4 @@
-"""Tells the etcd client about servers that fall silent.
+"""Tells the etcd client which members to avoid, because their servers' heartbeats stopped.
 
 It is a separate loop, because the coordination loop is blocked on the store at that moment.
 """
@@ -9,14 +9,14 @@ from reconciler.ports.store_failover import StoreFailover
 
 
 class StoreFailoverLoop:
-    """Steers the etcd client away from a suspected server's member, once per suspicion."""
+    """Makes the etcd client avoid the member of a server whose heartbeats are missing."""
 
     def __init__(self, state: AgentState, store: StoreFailover) -> None:
         self._state, self._store = state, store
         self._gone: dict[str, bool] = {}  # by suspected server
 
     def notice(self) -> None:
-        """Apply the latest heartbeat view. Call this before the writing loops see the change."""
+        """Pass the latest heartbeat state to the etcd client, before other loops are woken."""
         snapshot = self._state.snapshot()
         if snapshot is None:
             return

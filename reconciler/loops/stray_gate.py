@@ -1,4 +1,4 @@
-"""Holds back the start of a group while a stray instance of it may run."""
+"""Delays the start of a group while an instance that the cluster did not start may be running."""
 
 from collections.abc import Iterable
 
@@ -64,7 +64,7 @@ class StrayGate:
         raise PermitExpired(reason)
 
     async def _obstacle(self, missing: list[str], waited_s: float) -> tuple[str, bool]:
-        """Return why the start must wait, and whether that is only a suspicion."""
+        """Return why the group's start must wait, and whether the stray is only suspected."""
         state, group = self._state, self._here.group
         if state.strays is None or (snapshot := state.snapshot()) is None:
             return "", False

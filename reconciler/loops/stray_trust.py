@@ -39,7 +39,7 @@ class CheckTrust:
         self.trusted, self.revoked = dict(report.local_checks), dict(report.revoked_checks)
 
     def keep(self, resources: set[str]) -> None:
-        """Drop the entries of all resources except these."""
+        """Forget which checks are trusted or revoked, except for these resources."""
         for table in (self.trusted, self.revoked, self._needed, self._stops):
             for name in table.keys() - resources:
                 del table[name]
@@ -49,7 +49,7 @@ class CheckTrust:
         self._known = resources
 
     def note_answer(self, name: str, check: str, *, found: bool, owner_runs_it: bool) -> None:
-        """Trust a check that keeps saying "stopped" here while the owner runs the resource."""
+        """Trust a status check that keeps reporting "stopped" while the owner runs the resource."""
         if found:
             self._needed[name] = SAMPLES
             if self._stops[name] >= MAX_STOPS:

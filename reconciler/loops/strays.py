@@ -1,4 +1,4 @@
-"""Finds and stops stray instances of the groups that this server may run, but has not started.
+"""Finds and stops stray instances: resources that run here without the cluster starting them.
 
 A group is checked when the agent starts, when its pause, owner or spec changes, and periodically.
 """
@@ -35,7 +35,7 @@ RETRY_AFTER_PAUSE_S = 30.0
 
 @dataclass(slots=True)
 class _Group:
-    """The state of one group's stray checks. `cause` is what triggered the last check."""
+    """The state of one group's checks for stray instances. `cause` triggered the last check."""
 
     cause: object = None
     due: float = 0.0
@@ -52,7 +52,7 @@ class _Group:
 class StrayLoop:
     """Checks this server for stray instances, and stops them where that is allowed.
 
-    `started` returns the resources of a group that its runner holds on this server.
+    `started` returns the resources of a group that the agent has started on this server.
     """
 
     def __init__(
@@ -90,7 +90,7 @@ class StrayLoop:
         self._publish()
 
     async def run(self) -> None:
-        """Run forever. If a check fails, the loop continues."""
+        """Check for stray instances forever. A failed check does not end the loop."""
         state = self._state
         await state.cache.status_synced.wait()
         if self._groups:
@@ -136,7 +136,7 @@ class StrayLoop:
         self._publish()
 
     async def _quick_check(self, specs: Specs, name: str, group: _Group) -> None:
-        """Run only the cheap checks. A new finding triggers a check of the whole group."""
+        """Run only the cheap checks for stray instances. A new finding triggers a full check."""
         group.cheap_due, before = self._state.clock.now() + INTERVAL_S * 0.9, set(group.found)
         for each, resource in specs.resources_of(name).items():
             if each not in group.costly:
@@ -154,7 +154,7 @@ class StrayLoop:
             return True
 
     async def _sweep(self, specs: Specs, name: str, group: _Group, pause: int) -> None:
-        """Check a whole group, then stop its strays in the group's stop order."""
+        """Check all resources of a group for stray instances, and stop them in stop order."""
         resources = specs.resources_of(name)
         order = [resources[each] for level in reversed(levels(resources)) for each in level]
         group.found = {each: one for each, one in group.found.items() if each in resources}
@@ -245,7 +245,7 @@ class StrayLoop:
             return False
 
     def _is_in_use(self, specs: Specs, spec: ResourceType) -> bool:
-        """Return whether the finding may be the instance of another group that runs here."""
+        """Return whether a suspected stray instance may belong to another group that runs here."""
         return any(
             spec.shares_instance_with(other.spec)
             for group in self._state.local_groups
@@ -254,7 +254,7 @@ class StrayLoop:
         )
 
     async def _stop(self, resource: Resource, group: _Group, found: FoundStray) -> bool:
-        """Stop a stray if that is allowed. Return False if the stop failed."""
+        """Stop a stray instance if that is allowed. Return False if the stop failed."""
         spec, name = _searched(resource), resource.metadata.name
         if spec is None:
             return True
@@ -274,9 +274,7 @@ class StrayLoop:
                 await spec.stop_stray(place, permit)
             self._trust.note_stop(name)
             left = await _find(spec, place)
-            reason = (
-                "the stray instance still runs after being stopped" if left and left.certain else ""
-            )
+            reason = "the instance survived its stop" if left and left.certain else ""
             if reason and spec.stray_check_id and _managed_on(place):
                 self._trust.revoke(name, spec.stray_check_id)
         except PermitExpired:
@@ -327,7 +325,7 @@ class StrayLoop:
 
 
 def _searched(resource: Resource) -> ResourceType | None:
-    """Return the resource's spec if its type looks for strays."""
+    """Return the resource's spec if its type can detect stray instances; otherwise None."""
     spec = resource.spec
     is_own = isinstance(spec, ResourceType) and type(spec).find_stray is not ResourceType.find_stray
     return spec if isinstance(spec, ResourceType) and is_own else None

@@ -58,7 +58,7 @@ def failures(snapshot: Snapshot, victim: str) -> int:
 
 
 def _round(snapshot: Snapshot, victim: str) -> int:
-    """Return how many attempts it takes until every executor has tried every level."""
+    """Return the number of fence attempts in which every server tries every fence level once."""
     server = snapshot.specs.servers.get(victim)
     levels = len(server.spec.fencing.levels) if server and server.spec.fencing else 1
     return levels * max(1, len(executors(snapshot, victim)))
@@ -67,8 +67,8 @@ def _round(snapshot: Snapshot, victim: str) -> int:
 def retry_at(snapshot: Snapshot, victim: str) -> float:
     """Return when the next fence attempt is due.
 
-    Each executor tries each level without delay; after a full round the backoff doubles, up to a
-    limit.
+    Each fencing server tries each level without delay; after a full round the backoff doubles, up
+    to a limit.
     """
     failed = failures(snapshot, victim)
     if failed == 0:

@@ -1,4 +1,4 @@
-"""Selects the servers to power off for a fence drill, and checks that they are not in use."""
+"""Selects the servers to power off for a fence drill, a real test of their fencing."""
 
 from reconciler.decide.actions import Advice
 from reconciler.decide.fencing.attempts import is_tried
@@ -26,7 +26,7 @@ def drills_asked(snapshot: Snapshot) -> list[str]:
 
 
 def why_in_use(snapshot: Snapshot, server: str) -> Advice | None:
-    """Explain why the server is still in use, and what the operator can do about it.
+    """Explain why the server cannot be powered off for a fence drill, and suggest a command.
 
     Return None if the server is drained.
     """

@@ -1,8 +1,8 @@
-"""Executes the fence intent assigned to this server, and validates the power-off report.
+"""Carries out the fence request (intent) assigned to this server, and checks the result.
 
-Invariants: an intent is executed only once, only while it is valid, and only by the agent
-incarnation that it names. Its result never revokes an earlier proof that a server is off. A
-power-off report is not a proof if any evidence contradicts it.
+Invariants: a request is carried out only once, only while it is valid, and only in the agent
+session that it names. Its result never revokes an earlier proof that a server is off. A fence
+device's report of a power-off is not a proof if any evidence contradicts it.
 """
 
 from collections.abc import Sequence
@@ -45,7 +45,7 @@ JUST_ASKED_S = 1.0
 
 
 def execution(snapshot: Snapshot, keys: Keys) -> tuple[tuple[Write, ...], tuple[Effect, ...]]:
-    """Return the (writes, effects) for the fence intent that is assigned to this server.
+    """Return the (writes, effects) for the fence request that is assigned to this server.
 
     The effect executes the fence. Once the fence has a result, the writes store that result.
     """
@@ -71,8 +71,8 @@ def execution(snapshot: Snapshot, keys: Keys) -> tuple[tuple[Write, ...], tuple[
 def claims(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
     """Return the write by which this server accepts a fence that another server assigned to it.
 
-    The intent may have arrived late, so it is rewritten before it is executed. Its validity period
-    then starts at that write. This server measures the period from just before it sends the write.
+    The request may have arrived late, so it is rewritten before it is carried out. Its validity
+    period then starts anew; this server measures it from just before it sends the write.
     """
     slot = _own_intent(snapshot)
     if slot is None or slot.record.counts_from is not None or named_in_slot(snapshot, snapshot.me):
@@ -88,7 +88,7 @@ def claims(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
 
 
 def _own_intent(snapshot: Snapshot) -> Stored[FenceIntent] | None:
-    """Return the open fence intent assigned to this agent's current session, or None."""
+    """Return the pending fence request that is assigned to this agent's store session, or None."""
     slot, own = snapshot.fence_slot, snapshot.own_session
     if slot is None or slot.record.closed or slot.record.executor != snapshot.me:
         return None
@@ -141,7 +141,7 @@ def _is_asked(snapshot: Snapshot, victim: str) -> bool:
 
 
 def victim_addresses(snapshot: Snapshot, victim: str) -> tuple[str, ...]:
-    """Return the addresses of the victim's groups, which must be silent after the fence."""
+    """Return the IP addresses of the fenced server's groups, which must stop answering."""
     found: list[str] = []
     for name, stored in sorted(snapshot.ownerships.items()):
         if stored.record.owner != victim:
@@ -210,10 +210,10 @@ def _proven_meanwhile(snapshot: Snapshot, intent: FenceIntent) -> bool:
 
 
 def still_proven(snapshot: Snapshot, server: str, anew: tuple[str, ...]) -> dict[str, FenceOutcome]:
-    """Return the proofs that the server's next fence record must copy from the stored record.
+    """Return the results of earlier fences that the server's new fence record must keep.
 
-    The result maps a boot id to the outcome that proved that boot ended. It includes only boots
-    that are still referenced in the store and that the new record (`anew`) does not cover.
+    The result maps a boot id to the outcome that proved that this boot has ended. It omits boots
+    that no record refers to any more, and those that the new record (`anew`) covers itself.
     """
     stored = snapshot.fences.get(server)
     if stored is None:
@@ -231,10 +231,9 @@ def _closed(
 
 
 def abandoned(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
-    """Close an intent that is no longer needed, has timed out, or has lost its executor.
+    """Close a fence request that is obsolete, has timed out, or has lost its executing server.
 
-    An intent that ended without a result counts as a failed attempt, so that the next executor is
-    tried.
+    A request that ended without a result counts as a failed attempt, so another server tries next.
     """
     slot = snapshot.fence_slot
     if slot is None or slot.record.closed:
@@ -263,10 +262,10 @@ def _abandoned(intent: FenceIntent) -> Reason:
 
 
 def ends_all(boot_id: str | None, covers: tuple[str, ...], newest: str | None) -> bool:
-    """Return whether the end of boot `boot_id` implies that all boots in `covers` have ended.
+    """Return whether fencing boot `boot_id` of a server proves that all boots in `covers` ended.
 
-    A `boot_id` of None stands for a power cut, which ends every boot. If `covers` has several
-    boots, `boot_id` must be the `newest` one, which is the boot of the server's session.
+    None stands for a power cut, which ends every boot. If `covers` has several boots, `boot_id`
+    must be the `newest` one, which is the boot that created the server's store session.
     """
     if boot_id is None:
         return True
@@ -308,7 +307,7 @@ def ask_member_for_s(
 
 
 def member_runs_on(server: str, members: Sequence[StoreMember]) -> bool:
-    """Return whether a member of the store answered at an address of this server."""
+    """Return whether an etcd member has answered at one of the server's addresses."""
     return any(m.server == server and m.is_at_server and m.answered_at is not None for m in members)
 
 

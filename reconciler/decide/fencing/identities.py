@@ -1,9 +1,9 @@
 """Tracks which machine each server runs on, and which fence devices belong to that machine.
 
-A device that reads *off* before any command is a proof only if it certainly belongs to the server.
-Invariants: an identity holds only for the boots that reported it, so never for a replacement
-machine; a GUID shared by two servers identifies neither; a device that read *off* while its server
-ran is not trusted.
+If a device reports *off* before any command, that counts as a fence only if the device is known to
+control the server. Invariants: an identity holds only for the boots that reported it, so never for
+a replacement machine; a GUID shared by two servers identifies neither; a device that read *off*
+while its server ran is not trusted.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -149,7 +149,7 @@ def owner_of(guid: str, identities: Mapping[str, Identity], besides: str) -> str
 
 
 def _guids_of_others(snapshot: Snapshot, server: str) -> Iterator[str]:
-    """Return the GUIDs that the machines and specs of the other servers have."""
+    """Return the GUIDs of all other servers, whether discovered or configured in the specs."""
     for name, spec in sorted(snapshot.specs.servers.items()):
         if name == server:
             continue

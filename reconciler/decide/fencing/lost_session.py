@@ -1,6 +1,6 @@
-"""Finds owners that send heartbeats but have lost the session that their groups require.
+"""Finds servers to fence that still send heartbeats, but have lost their store session.
 
-Called by `plan`, which fences them.
+Only servers whose groups must not run without that session are affected.
 """
 
 from reconciler.decide.memo import memoized
@@ -42,7 +42,7 @@ def deserting(snapshot: Snapshot) -> list[str]:
 def is_back(snapshot: Snapshot, server: str) -> bool:
     """Return whether the server's agent is connected to the store again.
 
-    In that case only the pending fence keeps the agent from creating a session.
+    In that case only the pending fence keeps the agent from creating a store session.
     """
     peer = snapshot.peers.peers.get(server)
     well = peer is not None and bool(peer.agent_alive) and peer.store == "quorum"
@@ -50,7 +50,7 @@ def is_back(snapshot: Snapshot, server: str) -> bool:
 
 
 def deserted_at(snapshot: Snapshot, server: str) -> float:
-    """Return the deadline by which the server should have created a new session.
+    """Return the deadline by which the server must have a new store session, or be fenced.
 
     etcd can end the sessions of healthy servers, too. A healthy agent notices that by its next
     lease renewal, and the deadline allows for one lost renewal.

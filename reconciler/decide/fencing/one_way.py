@@ -1,7 +1,7 @@
-"""Handles one-way partitions: owners whose heartbeats arrive, but that hear no majority.
+"""Handles one-way partitions, in which a server sends heartbeats but receives too few.
 
-Such an owner will stop its groups, and may be unable to report that. Called by `plan`, which
-challenges these owners through the store and fences those that do not answer.
+A server that receives no heartbeats from a majority will stop its groups, and may be unable to
+report that. `plan` checks through the store that it is alive, and otherwise fences it.
 """
 
 from reconciler.decide.actions import Reason, Write
@@ -18,10 +18,7 @@ ANSWER_S = 1.0
 
 @memoized
 def deaf_owners(snapshot: Snapshot) -> list[str]:
-    """Return the owners that hear no majority but still have a session.
-
-    Those without a session are handled by `lost_session`.
-    """
+    """Return the group owners that have a store session but get no heartbeats from a majority."""
     if not can_judge(snapshot) or not any(is_deaf(snapshot, name) for name in snapshot.peers.peers):
         return []
     found = set()
@@ -39,7 +36,7 @@ def deaf_owners(snapshot: Snapshot) -> list[str]:
 
 
 def deaf_challenges(snapshot: Snapshot, keys: Keys) -> list[Write]:
-    """Return writes that ask each owner which hears no majority to prove that it is alive.
+    """Return writes that ask each owner in a one-way partition to prove that it is alive.
 
     An owner that was asked recently is skipped.
     """
@@ -56,15 +53,12 @@ def deaf_challenges(snapshot: Snapshot, keys: Keys) -> list[Write]:
 
 
 def cut_off(snapshot: Snapshot) -> list[str]:
-    """Return the owners that hear no majority and did not answer their challenge in time."""
+    """Return the owners in a one-way partition that did not answer the liveness check in time."""
     return [s for s in deaf_owners(snapshot) if snapshot.now >= answer_due(snapshot, s)]
 
 
 def answer_due(snapshot: Snapshot, server: str) -> float:
-    """Return the time by which the server must answer its liveness challenge.
-
-    Return infinity if it has answered or was not challenged.
-    """
+    """Return when the server must answer its liveness check; infinity if none is pending."""
     challenge, answer = _fresh(snapshot, server), snapshot.answers.get(server)
     if challenge is None or (answer and answer.record.nonce == challenge.record.nonce):
         return float("inf")
@@ -73,7 +67,7 @@ def answer_due(snapshot: Snapshot, server: str) -> float:
 
 
 def is_well(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the server hears a majority again, or has answered its liveness challenge."""
+    """Return whether the server gets heartbeats from a majority, or answered the liveness check."""
     challenge, answer = snapshot.challenges.get(server), snapshot.answers.get(server)
     answered = challenge is not None and answer is not None
     same = answered and answer.record.nonce == challenge.record.nonce  # type: ignore[union-attr]

@@ -106,7 +106,7 @@ def matters(snapshot: Snapshot, server: str) -> bool:
 
 
 def _may_run(snapshot: Snapshot, server: str) -> bool:
-    """Return whether some group waits for a proof that this server has stopped."""
+    """Return whether a group cannot fail over until the server is proven to have stopped."""
     if in_doubt(snapshot, server):
         return True
     for name, stored in owned_by(snapshot).get(server, {}).items():
@@ -136,7 +136,7 @@ def suspicion(snapshot: Snapshot, server: str) -> Suspicion:
 
 
 def _silence_deadline(snapshot: Snapshot, server: str) -> float:
-    """Return the time from which silence alone justifies fencing the server."""
+    """Return the time from which missing heartbeats alone justify fencing the server."""
     since = silent_since(snapshot, server)
     return tolerated_until(snapshot, server, since, idle=not _may_run(snapshot, server))
 
@@ -166,7 +166,7 @@ def _prepare(snapshot: Snapshot, server: str) -> PrepareFence:
 
 
 def _outstanding(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the server has a liveness challenge and has sent no heartbeat since."""
+    """Return whether the server was asked to prove it is alive, and sent no heartbeat since."""
     challenge, own = snapshot.challenges.get(server), snapshot.own_session
     if challenge is None or snapshot.now - challenge.seen_at > CHALLENGE_RENEW_S:
         return False
@@ -308,7 +308,7 @@ def fences_requested(snapshot: Snapshot) -> list[str]:
 
 
 def deserters(snapshot: Snapshot) -> list[str]:
-    """Return owners without a session that have had enough time to make a new one."""
+    """Return the group owners that lost their store session and got no new one in time."""
     return [
         server
         for server in deserting(snapshot)
@@ -441,7 +441,7 @@ def _intent(snapshot: Snapshot, keys: Keys, victim: str) -> Write:
 
 
 def _power_off_s(level: Mapping[str, Any]) -> float:
-    """Return how long a power-off by this level may take."""
+    """Return the number of seconds that a power-off through this fence level may take."""
     timeout = level.get("timeout")
     return parse_duration(str(timeout)) if timeout is not None else POWER_OFF_S
 
@@ -461,9 +461,9 @@ def _depends(
 
 
 def _signs_of_life(snapshot: Snapshot, keys: Keys, victim: str) -> tuple[tuple[str, int], ...]:
-    """Return the victim's session and answer keys, each with its current revision.
+    """Return the store keys that the server to fence writes while alive, with their revisions.
 
-    The fence intent may be stored seconds after the decision. Its transaction compares these
+    The fence request may be stored seconds after the decision. Its transaction compares these
     revisions, so that a sign of life in between cancels the fence.
     """
     session, answer = snapshot.sessions.get(victim), snapshot.answers.get(victim)

@@ -82,9 +82,9 @@ def _again_at(stored: Stored[FenceRecord]) -> float:
 def _end(
     snapshot: Snapshot, server: str, stored: Stored[FenceRecord], asked_off: list[str]
 ) -> tuple[Reason | None] | None:
-    """Return None while the server's power-on is still pending, otherwise a 1-tuple.
+    """Return None while the fenced server still has to be powered on, otherwise `(event,)`.
 
-    The tuple holds the event to emit, or None if the power-on ends without an event.
+    `event` is the event to emit, or None if there is nothing to report.
     """
     record = stored.record
     fencing = snapshot.specs.servers[server].spec.fencing
@@ -112,7 +112,7 @@ def _is_back(snapshot: Snapshot, server: str, record: FenceRecord) -> bool:
 
 
 def gave_up(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the server should be on, but no device reported that it was switched on."""
+    """Return whether all attempts to power the fenced server on again have failed."""
     stored = snapshot.fences.get(server)
     if stored is None or stored.record.power_on_due:
         return False

@@ -19,5 +19,5 @@ def suspected(snapshot: Snapshot) -> list[str]:
 
 
 def is_gone(snapshot: Snapshot, server: str) -> bool:
-    """Return whether watches should move away from this server's etcd member."""
+    """Return whether etcd watches should switch from this server's member to another member."""
     return server in suspected(snapshot) and agreed_silent(snapshot, server)

@@ -1,7 +1,7 @@
-"""Lists the groups whose ownership the heartbeat daemon of an isolated server must confirm.
+"""Lists the groups whose ownership must be checked in the store while this server is isolated.
 
-Invariant: ownership is confirmed only if a quorum read, made after the daemon asked, finds all
-related records unchanged. A server that is being fenced lists no groups.
+Invariant: ownership is confirmed only if a quorum read, made after the heartbeat daemon asked for
+it, finds all related records unchanged. A server that is being fenced lists no groups.
 """
 
 from collections.abc import Iterable, Mapping
@@ -31,7 +31,7 @@ def confirm_within(timing: Timing) -> float:
 
 
 def may_freeze(specs: Specs, server: str, group: str) -> bool:
-    """Return whether the group must be frozen if the server is isolated and may have lost it.
+    """Return whether the group's processes must be frozen while this server is isolated.
 
     Freezing guards against a quick takeover by another server. It is not needed if a takeover
     requires a release by this server, an operator or a timeout, because these take longer. It is
@@ -74,7 +74,7 @@ def _has_device(levels: Iterable[Mapping[str, object]]) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """Groups that this server owns while no (key, mod_revision) in `depends` has changed."""
+    """Groups that this server owns, provided that the store keys in `depends` are unchanged."""
 
     groups: tuple[str, ...]
     depends: tuple[tuple[str, int], ...]

@@ -32,7 +32,7 @@ class Elsewhere:
 
     @property
     def is_changed(self) -> bool:
-        """Whether the resource has started before, but not yet with its current spec."""
+        """Whether the resource has started before, but never with its current spec."""
         return not (self.is_new or self.is_proven)
 
 

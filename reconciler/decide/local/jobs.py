@@ -19,7 +19,7 @@ MAX_COUNTED = 1000
 
 @dataclass(frozen=True, slots=True)
 class JobStep:
-    """A job's next step: the record to store, the tick to run, and the number of ticks skipped."""
+    """A job's next step: the record to store, the run to start, and the number of skipped runs."""
 
     record: JobRecord
     tick: float | None = None
@@ -27,7 +27,7 @@ class JobStep:
 
 
 def rescheduled(record: JobRecord, schedule: str, wall: float) -> JobRecord:
-    """Return the job's record with the given schedule, counting only ticks after `wall`."""
+    """Return the job's record with a new schedule, which applies only to times after `wall`."""
     through = max(record.through_wall, wall)
     later = next_tick(schedule, through) or 0.0
     return record.model_copy(

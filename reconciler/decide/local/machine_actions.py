@@ -54,7 +54,7 @@ def machine_obstacle(snapshot: Snapshot) -> str:
 
 
 def needed_here(snapshot: Snapshot) -> str:
-    """Explain why the cluster cannot do without this server now; "" if it can."""
+    """Explain why the other servers would lack a majority without this one; "" if they have one."""
     others = [name for name in snapshot.specs.servers if name != snapshot.me]
     staying = (name for name in others if not in_procedure(snapshot, name))
     online = sum(standing(snapshot, name) is Standing.ONLINE for name in staying)

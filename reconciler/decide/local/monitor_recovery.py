@@ -152,7 +152,7 @@ def groups_of(snapshot: Snapshot, spec: MonitorSpec) -> tuple[str, ...]:
 
 
 def pause_before(snapshot: Snapshot, spec: MonitorSpec, monitor: str) -> Pause | None:
-    """Return the pause that suspends this monitor's recovery on this server."""
+    """Return the maintenance mode record that suspends this monitor's recovery here, or None."""
     of_groups = (pause_of_group(snapshot, group) for group in groups_of(snapshot, spec))
     return pause_of(snapshot, f"monitor/{monitor}") or next(filter(None, of_groups), None)
 
@@ -213,7 +213,7 @@ def _busy(snapshot: Snapshot, group: str) -> str:
 
 
 def _stays_on(snapshot: Snapshot, final_wall: float | None) -> str:
-    """Explain why this server must not take a monitor's final action on itself."""
+    """Explain why a monitor's final action, such as a reboot, is not allowed on this server now."""
     if final_wall is not None and is_recent(final_wall, FINAL_AGAIN_S, snapshot.wall):
         return "this monitor already took its final action here within the last hour"
     return machine_obstacle(snapshot)

@@ -1,7 +1,4 @@
-"""Orders the starts and stops of a group's resources.
-
-Pure; the group runner and `clusterctl diff` call it.
-"""
+"""Computes the order in which a group's resources start and stop."""
 
 from collections.abc import Mapping, Set
 from dataclasses import dataclass, replace
@@ -12,9 +9,9 @@ LAST_NETWORK_LEVEL = 20
 
 @dataclass(frozen=True, slots=True)
 class Ordered:
-    """The inputs for ordering a resource: its type's start level and its `dependsOn`.
+    """The inputs for ordering a resource: its `dependsOn`, and the start level of its type.
 
-    Without `dependsOn` (None), the resource is ordered by level.
+    Without `dependsOn` (None), a resource starts after all resources with a lower start level.
     """
 
     level: int

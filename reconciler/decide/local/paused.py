@@ -1,4 +1,4 @@
-"""Acknowledges a pause for this server, once its actions in progress have finished."""
+"""Acknowledges maintenance mode, once this server's actions in progress have finished."""
 
 from reconciler.decide.actions import Write
 from reconciler.decide.keys import Keys
@@ -24,7 +24,7 @@ def confirm_pauses(snapshot: Snapshot, keys: Keys) -> list[Write]:
 
 
 def _is_busy(snapshot: Snapshot, pause: Pause) -> bool:
-    """Return whether a fence, start, stop or recovery of a paused target is still running here."""
+    """Return whether an action that maintenance mode must wait for is still running here."""
     slot = snapshot.fence_slot
     if slot is not None and slot_open(snapshot) and slot.record.executor == snapshot.me:
         return True

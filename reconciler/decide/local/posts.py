@@ -1,4 +1,4 @@
-"""Finds the failure that an outside monitor posted for this server."""
+"""Finds the failure that an external monitoring system has reported for this server."""
 
 from reconciler.decide.records.notices import PostedFailure
 from reconciler.decide.snapshot import Snapshot

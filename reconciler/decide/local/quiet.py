@@ -1,7 +1,7 @@
-"""Detects when a server's local decision cannot change merely because time passes.
+"""Detects when the agent can reuse its last decision, because no timer can change it.
 
-In that case `loops.act` skips the decision until an input changes. When you add a time-dependent
-rule to `decide_locally`, add a matching check to this module.
+`loops.act` then skips deciding until an input changes. When you add a time-dependent rule to
+`decide_locally`, add a matching check to this module.
 """
 
 from reconciler.decide.actions import Decision, Want

@@ -58,8 +58,8 @@ class LocalPlan:
 def is_isolated(snapshot: Snapshot) -> bool:
     """Return whether this server is cut off from both the store and the other servers.
 
-    That is the case if its lease has not been renewed for the dead-man time, and it hears too few
-    servers to assume a general store outage. Only then do groups with `onStoreLoss: keep` stop.
+    Its lease was not renewed within the dead-man timeout, and too few servers send heartbeats to
+    assume a general store outage. Only then do groups with `onStoreLoss: keep` stop.
     """
     dead_man = snapshot.specs.timing.dead_man
     stale_for = snapshot.now - snapshot.proof_at
@@ -79,7 +79,7 @@ def is_unproven(snapshot: Snapshot) -> bool:
 
 
 def is_overdue(snapshot: Snapshot) -> bool:
-    """Return whether this server's dead-man deadline has passed.
+    """Return whether this server's dead-man timer has expired.
 
     Even if the lease is still valid, the heartbeat daemon would kill anything that is started now.
     """
@@ -204,7 +204,7 @@ def _is_owner(snapshot: Snapshot, group: str) -> bool:
 
 
 def _left_by_another_boot(snapshot: Snapshot, group: str) -> bool:
-    """Return whether the group is left over from another boot, and this boot started none of it.
+    """Return whether this server was given the group before its reboot, and started nothing since.
 
     Another reset would not help, so the group stays owned and blocked until it is observed stopped.
     """
@@ -214,7 +214,7 @@ def _left_by_another_boot(snapshot: Snapshot, group: str) -> bool:
 
 
 def _keep_in_doubt(snapshot: Snapshot) -> dict[str, LocalWant]:
-    """Return desired states that leave running groups alone while the store is not trusted.
+    """Return desired states that keep groups running while the store's content is not trusted.
 
     The groups still stop if this server is isolated, or if the cluster has moved to another store.
     """
@@ -252,8 +252,7 @@ def _want_owned(
 ) -> LocalWant:
     """Return the desired state of a group that this server owns.
 
-    The result includes what the group runner needs from earlier epochs, such as which resources
-    have started before.
+    The result includes the group's history, such as which resources have started before.
     """
     proven = None if record.proven is None else frozenset(record.proven.values())
     want = _do_owned(snapshot, group, record, local)
@@ -263,7 +262,7 @@ def _want_owned(
 
 @memoized
 def _cleared(snapshot: Snapshot) -> dict[str, str]:
-    """Return the id of the last completed `clear` of each target."""
+    """Map each target of `clusterctl clear` to the id of its last completed clear operation."""
     done = (
         (stored.record.target, stored.record.id)
         for stored in snapshot.operations.values()

@@ -21,7 +21,7 @@ AGENT_RESTART_S = 30.0
 
 
 def why_not_serving(snapshot: Snapshot, group: str) -> str | None:
-    """Explain why the group's clients should not come here; None if they should."""
+    """Explain why load balancers must not send the group's clients here; None if they should."""
     local = snapshot.local_groups.get(group)
     if local is None or local.phase is not Phase.ONLINE:
         return f"the group is {local.phase if local else Phase.OFFLINE} on this server"
@@ -30,7 +30,7 @@ def why_not_serving(snapshot: Snapshot, group: str) -> str | None:
 
 
 def valid_without_agent(snapshot: Snapshot, group: str) -> float | None:
-    """Return until when this server may keep reporting "serving" if its agent exits now.
+    """Return until when load balancers may be told "serving" if this server's agent exits now.
 
     Return None if it must stop reporting that at once. Without an agent, the group can move only at
     the dead-man deadline or after a fence, and a fence also ends the reporting process. A restarted
@@ -46,9 +46,9 @@ def valid_without_agent(snapshot: Snapshot, group: str) -> float | None:
 
 
 def is_being_adopted(snapshot: Snapshot, group: str) -> bool:
-    """Return whether the previous agent's "serving" report for the group should be kept.
+    """Return whether load balancers should still be told "serving" just after an agent restart.
 
-    It is kept while a newly started agent has found nothing that contradicts it.
+    The previous agent's report is kept while the new agent has found nothing that contradicts it.
     """
     local, stored = snapshot.local_groups.get(group), snapshot.ownerships.get(group)
     if local is None or local.phase not in (Phase.STARTING, Phase.ONLINE):

@@ -23,7 +23,7 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def is_current(report: StrayReport, session: Session | None) -> bool:
-    """Return whether the stray report comes from the boot and agent version of `session`.
+    """Return whether the stray instance report was written by the server's current boot and agent.
 
     The version matters because a downgraded agent never updates the report.
     """
@@ -57,7 +57,7 @@ def may_stop_stray(snapshot: Snapshot, group: str, resource: str) -> bool:
 def standby_reports(
     snapshot: Snapshot, group: str, *, after_pause: bool = False
 ) -> Iterator[StrayReport]:
-    """Yield the stray reports of the group's other servers, skipping servers that are down."""
+    """Yield the reports on stray instances from the group's other servers, except those down."""
     for server in snapshot.specs.servers_of(group):
         report, session = snapshot.strays.get(server), session_of(snapshot, server)
         if server == snapshot.me or report is None or proven_off(snapshot, server, report.boot_id):
@@ -72,7 +72,7 @@ def standby_reports(
 
 
 def blocking_stray(snapshot: Snapshot, group: str, reports: list[StrayReport]) -> str:
-    """Describe a stray that must be stopped before the group starts; "" if there is none."""
+    """Describe a stray instance that must stop before the group starts; "" if there is none."""
     for report in reports:
         for name, stray in sorted(report.found.items()):
             known = snapshot.specs.resources_of(group).get(name)

@@ -38,7 +38,7 @@ def about_servers(snapshot: Snapshot, servers: Iterable[str]) -> Iterator[str]:
 
 
 def about_readiness(snapshot: Snapshot, server: str) -> Iterator[str]:
-    """Yield why the server could not take over a group that should be online."""
+    """Yield the reasons why the server could not take over a group that should be online."""
     said, session = snapshot.readiness.get(server), snapshot.sessions.get(server)
     if said is not None and session is not None and said.boot_id != session.record.boot_id:
         yield f"{server} has not yet reported whether it is ready"
@@ -69,7 +69,7 @@ def about_groups(snapshot: Snapshot, groups: Iterable[str]) -> Iterator[str]:
 
 
 def about_quorum(snapshot: Snapshot, server: str) -> Iterator[str]:
-    """Yield why the cluster would lose its quorum without this server."""
+    """Yield the reasons why the cluster would lose its quorum without this server."""
     if slot_open(snapshot) or any(about_to_be_fenced(snapshot)):
         yield "a server is being fenced"
     members, servers = snapshot.store_members, snapshot.specs.servers
@@ -89,14 +89,14 @@ def about_moves(snapshot: Snapshot, server: str) -> Iterator[str]:
 
 
 def leading_groups(snapshot: Snapshot, server: str) -> list[str]:
-    """Return the server's groups, except those that follow another group by colocation."""
+    """Return the server's groups, except those whose placement follows a colocated group."""
     here = [group for group in groups_on(snapshot, server) if group in snapshot.specs.groups]
     leaders = snapshot.specs.relations.leader
     return [g for g in here if not followed(snapshot, g) and leaders.get(g) not in here]
 
 
 def destinations(snapshot: Snapshot, group: str, server: str) -> set[str]:
-    """Return the servers that are ready to take the group when this one is drained."""
+    """Return the servers that are ready to take over the group when `server` is drained."""
     party = (group, *followers_on(snapshot, group, server))
     unready = {other for name in party for other in lacking(snapshot, name)}
     return set(drain_targets(snapshot, group, server)) - unready

@@ -1,4 +1,4 @@
-"""Gathers the coordinator's writes for maintenance."""
+"""Collects the coordinator's store writes for pauses, drains, updates and shutdowns."""
 
 from collections.abc import Iterator, Sequence
 
@@ -55,7 +55,7 @@ def _steps(snapshot: Snapshot, keys: Keys, barrier: str | None) -> Iterator[list
 
 
 def _time_pauses(snapshot: Snapshot, keys: Keys) -> Iterator[Write]:
-    """Set the end time of each new pause, and delete expired pauses."""
+    """Return writes that set the end time of new maintenance modes, and delete expired ones."""
     for name, stored in sorted(snapshot.pauses.items()):
         pause, key = stored.record, keys.pause(name)
         # The second condition ends it although the wall clock was set back.

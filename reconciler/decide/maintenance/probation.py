@@ -58,10 +58,7 @@ def _probing_servers(snapshot: Snapshot, spec: MonitorSpec, owner: str) -> list[
 
 
 def _running_group(snapshot: Snapshot, target: str) -> str:
-    """Return the group that a target `group/NAME` or `resource/NAME` belongs to.
-
-    Return "" if the target is not supposed to be running.
-    """
+    """Return the group of a monitor's target; "" if the target is not supposed to be running."""
     kind, _, name = target.partition("/")
     resource = snapshot.specs.resources.get(name) if kind == "resource" else None
     group = resource.spec.group if resource else name

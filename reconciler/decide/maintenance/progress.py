@@ -40,7 +40,7 @@ class Progress:
 
     @property
     def waited_s(self) -> float:
-        """How long the current step has lasted."""
+        """The number of seconds since the current step began."""
         return self.snapshot.wall - self.procedure.step_wall
 
     def before_any_step(self) -> list[Write]:
@@ -66,7 +66,7 @@ class Progress:
         return self._write(event, step=step, passed_wall=0.0, retreat={}, **fresh, **changes)
 
     def note(self, **changes: Any) -> list[Write]:
-        """Update fields of the procedure without leaving the current step."""
+        """Return writes that update the procedure's record without advancing to the next step."""
         return self._write(**changes)
 
     def wait(self, reason: str, limit_s: float | None = None) -> list[Write]:
@@ -108,7 +108,7 @@ class Progress:
     # -- servers -----------------------------------------------------------------------------
 
     def boots_of(self, servers: Iterable[str]) -> dict[str, str]:
-        """Return the current boot of each of these servers that has a session."""
+        """Return the current boot id of each of these servers that has a store session."""
         sessions = (session_of(self.snapshot, server) for server in servers)
         return {s.record.server: s.record.boot_id for s in sessions if s is not None}
 
@@ -138,7 +138,7 @@ class Progress:
         return self._put_cordon(server, cordon)
 
     def undrain(self, server: str) -> list[Write]:
-        """Undo `drain` for a server."""
+        """Return the writes that end the drain which this procedure put on the server."""
         stored = self.snapshot.cordons.get(server)
         if stored is None or stored.record.procedure == self.procedure.id:
             return self._put_cordon(server, None)

@@ -17,7 +17,7 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def plan_retreat(progress: Progress) -> list[Write]:
-    """Return the next writes that bring the groups of `Procedure.retreat` back."""
+    """Return the next writes that move groups back to their old servers after a failed update."""
     procedure, snapshot, keys = progress.procedure, progress.snapshot, progress.keys
     in_time = progress.waited_s < procedure.step_timeout_s
     left = {g: s for g, s in procedure.retreat.items() if in_time and _is_due(snapshot, g, s)}

@@ -1,4 +1,4 @@
-"""Decides when groups that are to move back can do so, given their relations to each other."""
+"""Decides when a group can move back after maintenance, given its placement constraints."""
 
 from collections.abc import Mapping
 
@@ -86,7 +86,7 @@ def _moving_together(snapshot: Snapshot, way: WayBack) -> list[WayBack]:
 
 
 def _why_not_now(snapshot: Snapshot, way: WayBack) -> str:
-    """Explain why the move-back would be refused or separate colocated groups; "" if not."""
+    """Explain why moving the group back would fail or split colocated groups; "" if not."""
     owner = online_on(snapshot, way.group)
     if owner is None or in_transit(snapshot, way.group):
         return f"group {way.group} is not online"
@@ -102,7 +102,7 @@ def _why_not_now(snapshot: Snapshot, way: WayBack) -> str:
 
 
 def why_not_home(snapshot: Snapshot, group: str, home: str) -> str:
-    """Explain why the server could not start the group now, or return ""."""
+    """Explain why the group's original server could not start it now; "" if it could."""
     for found in possible_servers(snapshot, group):
         if found.server == home:
             is_fit = found.eligible and home not in lacking(snapshot, group)

@@ -140,10 +140,7 @@ def _drain(progress: Progress) -> list[Write]:
         return progress.note(passed_wall=0.0) if procedure.passed_wall else progress.wait(reason)
     if moved and procedure.kind is ProcedureKind.UPDATE:
         if not procedure.passed_wall:
-            return progress.note(
-                passed_wall=snapshot.wall,
-                reason="waiting to see whether the moved groups stay healthy",
-            )
+            return progress.note(passed_wall=snapshot.wall, reason="monitoring the moved groups")
         if is_recent(procedure.passed_wall, procedure.settle_s, snapshot.wall):
             return []
     if not ending:

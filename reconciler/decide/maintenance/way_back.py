@@ -56,14 +56,14 @@ def ways_back(snapshot: Snapshot, keys: Keys, homes: Mapping[str, str], who: str
 
 
 def _is_up(snapshot: Snapshot, group: str) -> bool:
-    """Return whether the group runs, or is moving because of a drain or to follow its leader."""
+    """Return whether the group is running, or is moving because of a drain or a colocation rule."""
     if in_transit(snapshot, group):
         return not snapshot.ownerships[group].record.operation
     return runs(snapshot, group)
 
 
 def end_of_drains(snapshot: Snapshot, keys: Keys) -> Iterator[list[Write]]:
-    """End each drain whose time is over, unless its server is being shut down or updated."""
+    """End each drain that has expired, unless its server is being shut down or updated."""
     for server, stored in sorted(snapshot.cordons.items()):
         cordon, session = stored.record, session_of(snapshot, server)
         ends = session is not None and session.record.boot_id == cordon.last_boot
@@ -76,7 +76,7 @@ def end_of_drains(snapshot: Snapshot, keys: Keys) -> Iterator[list[Write]]:
 
 
 def plan_returns(snapshot: Snapshot, keys: Keys, barrier: str | None) -> Iterator[list[Write]]:
-    """Turn each move-back record into an operation as soon as that can succeed."""
+    """Request the move of each group back to its original server, as soon as it can succeed."""
     if not snapshot.returns or _is_busy(snapshot):
         return
     requested = requested_groups(snapshot)
@@ -87,9 +87,7 @@ def plan_returns(snapshot: Snapshot, keys: Keys, barrier: str | None) -> Iterato
             continue
         is_current = owned is not None and owned.record.epoch == stored.record.epoch
         if owned and owned.record.epoch < stored.record.epoch:
-            yield [
-                _give_up(keys, stored, "the move that had to precede the move-back did not happen")
-            ]
+            yield [_give_up(keys, stored, "an earlier planned move did not happen")]
         elif not is_current or group not in snapshot.specs.groups:
             yield [_end(keys, stored)]
         elif group in requested or pause_of_group(snapshot, group) is not None:
@@ -103,7 +101,7 @@ def plan_returns(snapshot: Snapshot, keys: Keys, barrier: str | None) -> Iterato
 
 
 def _due_moves(snapshot: Snapshot) -> dict[str, WayBack]:
-    """Return the move-backs that are not cancelled, expired or paused."""
+    """Return the scheduled moves back to the original servers that are still valid and active."""
     ways = (stored.record for _, stored in sorted(snapshot.returns.items()))
     return {
         way.group: way
@@ -115,7 +113,7 @@ def _due_moves(snapshot: Snapshot) -> dict[str, WayBack]:
 
 
 def _step_aside(snapshot: Snapshot, keys: Keys, group: str, server: str) -> list[Write]:
-    """Move the group to a third server, and keep its move-back valid for afterwards."""
+    """Move the group to a third server for now, and keep its return move scheduled."""
     stored = snapshot.returns[group]
     way = stored.record.model_copy(
         update={"epoch": next_epoch(snapshot, group, stored.record.epoch)}

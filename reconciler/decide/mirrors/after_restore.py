@@ -127,7 +127,7 @@ def _shared(
 
 
 def _report(snapshot: Snapshot, resource: Resource, server: str) -> MirrorStatus | None:
-    """Return the server's status of the mirror; None unless it was reported after the restore."""
+    """Return the mirror status that the server reported since the store was restored, or None."""
     status = mirror_status(snapshot, server, resource.metadata.name)
     fresh = status is not None and status.store_generation == generation(snapshot)
     return status if fresh else None

@@ -56,7 +56,7 @@ def missing_copies(snapshot: Snapshot, group: str, servers: Iterable[str]) -> di
 
 
 def side_of(snapshot: Snapshot, resource: Resource, server: str) -> str | None:
-    """Return the name of this server's side in the mirror record; None if there is no mirror."""
+    """Return the name under which the mirror's record lists this server; None without a mirror."""
     group = snapshot.specs.groups.get(resource.spec.group)
     within = [
         name
@@ -93,7 +93,7 @@ def _objection(status: MirrorStatus | None, record: MirrorRecord) -> str | None:
 
 
 def is_of_before(snapshot: Snapshot, record: MirrorRecord) -> bool:
-    """Return whether the record predates the restore of the store, and so may be outdated."""
+    """Return whether the mirror's record is older than the store's restore, and may be outdated."""
     return record.epoch < first_epoch(snapshot)
 
 

@@ -31,7 +31,7 @@ TRIES = 100
 
 
 def with_standby_sides(specs: Specs) -> Specs:
-    """Add a derived group for each group that has hybrid disks."""
+    """Add a generated group `<group>-standby`, which runs the secondary, for each hybrid disk."""
     groups, resources = dict(specs.groups), dict(specs.resources)
     pairings: dict[str, Pairing] = {}
     for name, resource in specs.resources.items():
@@ -127,7 +127,7 @@ def _why_not_secondary(
 
 
 def is_over(snapshot: Snapshot, record: Ownership) -> bool:
-    """Return whether the owner is proven stopped by a proof that its group accepts."""
+    """Return whether the group's owner is proven stopped, by a kind of proof the group accepts."""
     proof, group = proof_of_stop(snapshot, record), snapshot.specs.groups.get(record.group)
     return proof is not None and group is not None and is_accepted(group.spec, proof)
 
@@ -162,7 +162,7 @@ def followed(snapshot: Snapshot, group: str) -> str:
 
 
 def next_epoch(snapshot: Snapshot, group: str, last: int) -> int:
-    """Return the epoch of the next grant, above `last`.
+    """Return the epoch, above `last`, at which the group is next assigned to a server.
 
     For a hybrid disk, the primary group has even epochs and the derived group odd ones, each above
     all earlier epochs of both.

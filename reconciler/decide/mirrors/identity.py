@@ -27,7 +27,7 @@ def disks_of(resource: Resource, servers: tuple[str, ...]) -> dict[str, str]:
 
 
 def described(resource: Resource, servers: tuple[str, ...]) -> dict[str, Any]:
-    """Return the fields of a `MirrorRecord` that say which disks it is about."""
+    """Return the fields of a `MirrorRecord` that identify the mirror's disks."""
     mirror = resource.spec.mirror()
     if mirror is None:
         return {}
@@ -44,7 +44,7 @@ def shares_disk(record: MirrorRecord, disks: Mapping[str, str]) -> bool:
 
 
 def mirror_status(snapshot: Snapshot, server: str, resource: str) -> MirrorStatus | None:
-    """Return what the server's current boot reports of its side; None when it reports nothing."""
+    """Return the mirror status that the server has reported since it booted, or None."""
     status, session = snapshot.mirror_status.get((server, resource)), session_of(snapshot, server)
     if status is None or session is None or status.boot_id != session.record.boot_id:
         return None
@@ -52,10 +52,7 @@ def mirror_status(snapshot: Snapshot, server: str, resource: str) -> MirrorStatu
 
 
 def reports_of(snapshot: Snapshot, resource: Resource) -> Reports:
-    """Return the status that each of the mirror's two servers reports.
-
-    The result is empty if the resource is not a mirror between two servers.
-    """
+    """Return the status that each of a mirror's two servers reports; empty for other resources."""
     mirror = resource.spec.mirror()
     if mirror is None or not mirror.two_servers:
         return {}
@@ -68,7 +65,7 @@ def reports_of(snapshot: Snapshot, resource: Resource) -> Reports:
 
 
 def lacks(status: MirrorStatus | None, record: MirrorRecord) -> bool:
-    """Return whether a side has compared its disk with this record, and found different data."""
+    """Return whether a server reports that its disk lacks the data in the mirror's record."""
     return status is not None and status.lacks_generation == record.generation
 
 

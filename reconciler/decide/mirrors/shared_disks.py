@@ -1,7 +1,6 @@
 """Tracks which server holds the shared disk on each side of a hybrid disk.
 
-It also tells how long data read from an unused disk stays valid. It is used by `after_restore`, by
-mirror operations, and by the loop that reads unused disks.
+It also tells how long metadata that was read from an unused disk stays valid.
 """
 
 from reconciler.decide.keys import Keys

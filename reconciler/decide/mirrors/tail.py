@@ -18,7 +18,7 @@ FEATURE = "mirror-tail"
 
 
 def _served(snapshot: Snapshot, owned: Ownership) -> Iterator[tuple[str, Stored[MirrorRecord]]]:
-    """Yield the side and record of each asynchronous mirror for which the owner was primary.
+    """Yield (side, record) for each asynchronous mirror whose primary was the group's owner.
 
     Every promotion writes its epoch into the record first.
     """

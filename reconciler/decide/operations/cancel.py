@@ -18,7 +18,7 @@ from reconciler.decide.snapshot import Snapshot
 
 @dataclass(frozen=True, slots=True)
 class CancelPlan:
-    """The writes that cancel operations, and the ids (`ended`) of the operations they finish."""
+    """The writes that cancel operations. `ended` has the ids of the operations that they finish."""
 
     writes: tuple[Write, ...] = ()
     ended: frozenset[str] = frozenset()

@@ -1,7 +1,7 @@
 """Runs a fence drill: powers a server off through its real fence levels, and on again.
 
-Invariants: a server that is in use is never drilled; one drill runs at a time; a server that may
-have gone off is powered on again, whether the drill passes or not.
+Invariants: a server that is in use is never powered off; one drill runs at a time; a server that
+may have gone off is powered on again, whether the drill passes or not.
 """
 
 from dataclasses import dataclass
@@ -88,11 +88,7 @@ def drill_step(
         return _begin(case)
     if drill is None or drill.record.operation != stored.record.id or not drill.record.is_running:
         return finish(
-            snapshot,
-            keys,
-            stored,
-            False,
-            f"the record of this fence drill of {server} no longer exists",
+            snapshot, keys, stored, False, f"the fence drill record of {server} is missing"
         ), []
     if server not in snapshot.specs.servers:
         return case.ended(drill, drill.record.step, False, f"{server} was removed from the specs")
@@ -211,7 +207,7 @@ def _coming_back(case: _Case, drill: Stored[Drill]) -> tuple[Write | None, list[
 
 
 def _summarise(snapshot: Snapshot, drill: Drill) -> str:
-    """Summarise a drill that passed."""
+    """Return the result message of a successful fence drill."""
     fence = snapshot.fences[drill.server].record
     took = snapshot.wall - drill.began_wall
     text = f"was powered off by fence level {drill.level} and rejoined after {took:.0f} s"
@@ -230,7 +226,7 @@ def _is_here(snapshot: Snapshot, server: str) -> bool:
 
 
 def drills_end(snapshot: Snapshot) -> list[float]:
-    """Return the latest time at which running drills must be checked again."""
+    """Return the latest time at which running fence drills must be checked again."""
     limits = {DrillStep.OFF: IDLE_S, DrillStep.ON: RETURN_S}
     return [
         stored.seen_at + limits.get(stored.record.step, RETURN_S) + 0.001

@@ -1,4 +1,4 @@
-"""Handles an operator's request to fence a server, or confirmation that it is off."""
+"""Handles an operator's requests to fence a server, and to confirm that a server is off."""
 
 from collections.abc import Iterable
 
@@ -107,7 +107,7 @@ def confirm_step(
 
 
 def _may_judge_soon(snapshot: Snapshot, victim: str, asked_at: float) -> bool:
-    """Return whether a recent `confirm-fence` request is blocked only by a stall of this server."""
+    """Return whether a recent `fence confirm` only waits for this server's stall to end."""
     peer = snapshot.peers.peers.get(victim)
     if can_judge(snapshot) or peer is None or snapshot.now - asked_at >= JUDGE_WITHIN_S:
         return False
@@ -129,7 +129,7 @@ def _why_not_off(snapshot: Snapshot, victim: str, probe: LocalProbe) -> str | No
 
 
 def _why_not_silent(snapshot: Snapshot, victim: str) -> str | None:
-    """Explain why not all servers agree that `victim` is silent; None if they agree."""
+    """Explain why not all servers agree that the heartbeats of `victim` stopped, or None."""
     if victim == snapshot.me:
         return f"{victim} is not off: it is the coordinator right now"
     if victim not in snapshot.specs.servers:

@@ -1,4 +1,4 @@
-"""Refuses requests that would start, stop or move what is paused: somebody may be working on it."""
+"""Refuses to start, stop or move objects in maintenance mode, as an operator may work on them."""
 
 from reconciler.decide.actions import Advice
 from reconciler.decide.operations.recovery_lock import GROUP_KINDS, group_of

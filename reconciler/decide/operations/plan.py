@@ -253,7 +253,7 @@ def _unready(
 
 
 def _taking_along(snapshot: Snapshot, name: str, found: Candidate, places: Places) -> Candidate:
-    """Return the candidate server, marked ineligible if a colocated group could not move there."""
+    """Return the candidate server, marked ineligible if a colocated group cannot run there."""
     left = left_behind(snapshot, name, found.server, places) if found.eligible else None
     return found.model_copy(update={"eligible": False, "reason": left}) if left else found
 
@@ -372,7 +372,7 @@ def _drain_step(
 ) -> tuple[Write | None, list[Write]]:
     """Advance a drain or undrain, and return (the operation's write or None, other writes).
 
-    A drain begins by storing the server's cordon record, which makes its groups move away.
+    A drain begins by storing the server's `Cordon` record, which makes its groups move away.
     """
     operation = stored.record
     server = operation.target.removeprefix("server/")

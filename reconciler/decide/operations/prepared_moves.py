@@ -47,7 +47,7 @@ def waits_end(snapshot: Snapshot) -> list[float]:
 
 
 def own_preparations(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
-    """Return the write that reports for which pending moves this server is prepared."""
+    """Return the write that lists the pending moves whose group this server is ready to receive."""
     key, stored = keys.preparation(snapshot.me), snapshot.preparations.get(snapshot.me)
     if not snapshot.local_prepared or unreadable(snapshot, key):
         return ()

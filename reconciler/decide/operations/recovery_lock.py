@@ -24,7 +24,7 @@ def recovery_before(snapshot: Snapshot, operation: Operation) -> str:
 
 
 def group_of(snapshot: Snapshot, operation: Operation) -> str:
-    """Return the group that an operation of `GROUP_KINDS` is about; "" for an unknown resource."""
+    """Return the group that the operation affects; "" if it names an unknown resource."""
     scope, _, name = operation.target.partition("/")
     if scope != "resource":
         return name

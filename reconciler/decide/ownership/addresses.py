@@ -84,6 +84,6 @@ def restores(snapshot: Snapshot, group: str, owner: str | None, server: str) -> 
 
 
 def is_unsteady(snapshot: Snapshot, group: str, server: str) -> bool:
-    """Return whether a link that the group needs has failed on the server lately."""
+    """Return whether a network link that the group needs has recently failed on the server."""
     found = (reach(snapshot, server, one) for one in addresses_of(snapshot, group))
     return any(one not in (Reach.STEADY, Reach.UNKNOWN) for one in found)

@@ -1,4 +1,4 @@
-"""The inputs and the result of deciding about one group. `plan` and `grant` share them."""
+"""Defines the inputs and the result of the placement decision for one group."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -37,7 +37,7 @@ KEPT_FAILURES = 20
 
 @dataclass(frozen=True, slots=True)
 class GroupPlan:
-    """The plan for one group: its new ownership record and its new verdict; each may be None.
+    """The plan for one group: its new ownership record and status verdict; each may be None.
 
     `keep_verdict` means that the stored verdict stays unchanged, because this decision has no newer
     information. `leaves` means that the group will leave its server once other groups have stopped.
@@ -86,7 +86,7 @@ class GroupCase:
 
 
 def unreadable_case(snapshot: Snapshot, keys: Keys, name: str) -> str | None:
-    """Explain which unreadable record prevents a decision about this group; None if none does."""
+    """Name the unreadable record that prevents a decision about the group, or return None."""
     stored = snapshot.ownerships.get(name)
     owner = stored.record.owner if stored else None
     fence = (keys.fence(owner),) if owner else ()
@@ -109,7 +109,7 @@ def new_failures(snapshot: Snapshot, record: Ownership | None, name: str) -> tup
 
 
 def _last_failure(snapshot: Snapshot, record: Ownership) -> Failure | None:
-    """Return the failure that ended this record's epoch; None if the epoch ended on request."""
+    """Return the failure that ended the group's last run; None if it was stopped on request."""
     group, release = record.group, snapshot.releases.get(record.group)
     given_up = release.record if release and release.record.epoch == record.epoch else None
     ran_s = max(0.0, snapshot.wall - record.since_wall)
@@ -255,9 +255,9 @@ def verdict_of(
 def waiting(
     case: GroupCase, phase: Phase, cause: str, wait: Wait, found: tuple[Candidate, ...] = ()
 ) -> GroupPlan:
-    """Return a plan whose verdict says that the group is waiting for other groups.
+    """Return a plan that reports the group as waiting for other groups.
 
-    The verdict names those groups, the start of the wait, and what happens after the timeout.
+    The report names those groups, the start of the wait, and what happens after the timeout.
     """
     look = f"clusterctl why group/{wait.first}"
     reasons = (cause, *wait.reasons)
@@ -269,7 +269,7 @@ def waiting(
 
 
 def quiet(case: GroupCase) -> Verdict | None:
-    """Return the verdict for a group that is running normally; usually that is None.
+    """Return the status verdict of a group that is running normally; usually that is None.
 
     A verdict is needed only if the group has recent failures or a resource that cannot start yet.
     """

@@ -1,8 +1,8 @@
 """Moves a group away from a server on which clients cannot reach its floating address.
 
-Invariants: the move is a planned one, with a release; a group is stopped only for a server that is
-known to be better and able to run it; if the group stays, its verdict always reports the
-unreachable address.
+Invariants: the owner stops and releases the group, as in any planned move; a group is stopped only
+for a server that is known to be better and able to run it; if the group stays, its verdict always
+reports the unreachable address.
 """
 
 from dataclasses import replace
@@ -24,10 +24,7 @@ from reconciler.decide.servers.reach import losses
 
 
 def escape(case: GroupCase) -> Cause | None:
-    """Return the cause for moving a group whose floating address is unreachable on its owner.
-
-    Return None if the group need not move, or cannot move.
-    """
+    """Return the cause for moving a group whose floating address is unreachable, or None."""
     snapshot, owner = case.snapshot, case.owner or ""
     lost = addresses.cut_off(snapshot, case.name, owner)
     if not lost or not addresses.moves_by_itself(snapshot, case.name):
@@ -39,7 +36,7 @@ def escape(case: GroupCase) -> Cause | None:
 
 
 def _is_out_of_touch(case: GroupCase) -> bool:
-    """Return whether the owner's heartbeats arrive on no network.
+    """Return whether the owner's heartbeats have stopped on all network paths.
 
     Such an owner cannot report a lost link. It would see a request to release the group only after
     its networks are back, and would then stop the group needlessly.
@@ -116,7 +113,7 @@ def _mirrors_follow(case: GroupCase, group: str, server: str) -> bool:
 
 
 def with_cut_addresses(case: GroupCase, plan: GroupPlan) -> GroupPlan:
-    """Add to the verdict which of the group's own addresses clients cannot reach."""
+    """Add the floating addresses that clients cannot reach to the group's status verdict."""
     snapshot, owner = case.snapshot, case.owner or ""
     if plan.keep_verdict:
         return plan
@@ -152,9 +149,7 @@ def _why_it_stays(case: GroupCase) -> str:
         return "the group is not moved, because its failover is manual"
     best = choose(_candidates(case))
     if best is not None and _may_lose_writes(case, best.server):
-        return (
-            "the group is not moved: with an older agent, its asynchronous mirror may lose writes"
-        )
+        return "the group is not moved: its older agent may lose asynchronous mirror writes"
     return "the group is not moved until a server that clients can reach is able to run it"
 
 

@@ -25,7 +25,7 @@ def in_transit(snapshot: Snapshot, group: str) -> bool:
 
 
 def drain_expired(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the time of the server's drain is over, and no procedure extends it."""
+    """Return whether the server's drain has expired, and no update or reboot still needs it."""
     stored = snapshot.cordons.get(server)
     is_due = stored is not None and 0 < stored.record.until_wall <= snapshot.wall
     return is_due and not in_procedure(snapshot, server)
@@ -155,7 +155,7 @@ def stops_early(snapshot: Snapshot, group: str, server: str, places: Places) -> 
 
 @memoized
 def stop_partners(snapshot: Snapshot) -> dict[str, list[str]]:
-    """Map each group to those that stop before or after it."""
+    """Map each group to the groups that `stopAfter` orders before or after it."""
     found: dict[str, list[str]] = {}
     for name, group in snapshot.specs.groups.items():
         for entry in group.spec.stop_after:
@@ -165,7 +165,7 @@ def stop_partners(snapshot: Snapshot) -> dict[str, list[str]]:
 
 
 def about_to_stop(snapshot: Snapshot, record: Ownership | None) -> list[str]:
-    """Return the groups that this group starts after, and that still have to leave its old server.
+    """Return the groups in this group's `after` list that are about to move off its old server.
 
     They are online now but will stop soon, so they do not satisfy the `after` dependency.
     """
@@ -194,7 +194,7 @@ def heads_for(snapshot: Snapshot, group: str) -> str | None:
 
 
 def ahead_of_leader(snapshot: Snapshot, group: str) -> str | None:
-    """Return the destination of the group that `group` is colocated with, or None.
+    """Return the server to which the group that `group` is colocated with is moving, or None.
 
     Placing `group` there directly saves it a second move.
     """

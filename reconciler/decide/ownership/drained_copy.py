@@ -1,4 +1,4 @@
-"""Explains a group that cannot start because its only current data is on a drained server."""
+"""Explains why a group cannot start when only a drained server has its current data."""
 
 from typing import NamedTuple
 
@@ -15,7 +15,7 @@ class DrainedCopy(NamedTuple):
 
 
 def drained_copy(snapshot: Snapshot, group: str) -> DrainedCopy | None:
-    """Return an explanation if only a drained server that is up has the group's current data."""
+    """Return a message if the group's current data is only on a server that is up but drained."""
     listed = snapshot.specs.servers_of(group)
     lacking = missing_copies(snapshot, group, listed)
     holders = [server for server in listed if server not in lacking]

@@ -1,7 +1,7 @@
 """Gives a group without an owner to the best candidate, or explains why there is none.
 
-Invariant: every grant starts a new epoch. Its transaction checks that the new owner's session is
-unchanged.
+Invariant: each assignment (grant) starts a new epoch. Its transaction checks that the new owner's
+store session is unchanged.
 """
 
 from collections.abc import Mapping
@@ -115,9 +115,7 @@ def start_unowned(case: GroupCase, record: Ownership) -> GroupPlan:
     if _is_given_up(case) and case.spec.failover.retry == "manual":
         return GroupPlan(verdict=unowned_verdict(case, record))
     # The cause is not carried over: if the group fails after being applied again, that counts.
-    cause = (
-        Cause("the deleted group was re-created") if deleted else record.because.or_else("start")
-    )
+    cause = Cause("the group was re-created") if deleted else record.because.or_else("start")
     return grant(case, record, record.proof, cause)
 
 
@@ -129,7 +127,7 @@ def _is_given_up(case: GroupCase) -> bool:
 
 
 def take_over(case: GroupCase, record: Ownership, proof: Proof) -> GroupPlan:
-    """Give the group to the next server, or to nobody, now that its owner is proven stopped."""
+    """Assign the group to the next server, if any, after its owner was proven to have stopped."""
     starts = case.operation is not None and case.operation.kind is OperationKind.START
     if record.wanted is Wanted.OFFLINE and not starts:
         return park(case, record, record.because.or_else("stopped"), wanted=Wanted.OFFLINE)
@@ -150,7 +148,7 @@ def take_over(case: GroupCase, record: Ownership, proof: Proof) -> GroupPlan:
 
 
 def _own_failure(case: GroupCase, record: Ownership) -> Failure | None:
-    """Return the group's own failure that ended this record's epoch; None if there was none."""
+    """Return the failure that ended the group's last run, unless it was the loss of a server."""
     last = case.failures[-1] if case.failures else None
     if last is None or last.epoch != record.epoch or last.kind is FailureKind.LOST:
         return None
@@ -164,9 +162,7 @@ def _takeover_cause(case: GroupCase, record: Ownership, proof: Proof) -> Cause:
     if proof is Proof.CONFIRMED:
         return Cause(f"an operator confirmed that {owner} is off")
     if proof is Proof.NONE:
-        return Cause(
-            f"{owner} is unreachable but not proven stopped; the group accepts proof 'none'"
-        )
+        return Cause(f"{owner} is lost but not proven stopped; the group accepts proof 'none'")
     if proof is Proof.EXPIRED:
         return Cause(f"{owner}'s watchdog deadline has passed, so {owner} has stopped")
     release = case.snapshot.releases.get(case.name)
@@ -190,7 +186,7 @@ class _Choice:
 def grant(
     case: GroupCase, record: Ownership, proof: Proof, cause: Cause, leaving: str | None = None
 ) -> GroupPlan:
-    """Grant the group to the best candidate, or report why there is none or when it is retried."""
+    """Assign the group to the best server, or report why that must wait or is impossible."""
     snapshot, operation = case.snapshot, case.operation
     previous = record.owner or record.previous_owner
     choice = _staying(case, record, proof, _choose(case, record, leaving, previous))
@@ -268,10 +264,7 @@ def _staying(case: GroupCase, record: Ownership, proof: Proof, choice: _Choice) 
 def _left_to_operator(
     case: GroupCase, record: Ownership, proof: Proof, cause: Cause, choice: _Choice
 ) -> GroupPlan | None:
-    """Return a plan that waits for an operator, if the group's failover mode requires one.
-
-    Return None if the failover may proceed.
-    """
+    """Return a plan that waits for an operator if the failover mode requires one; else None."""
     previous, chosen = record.owner or record.previous_owner, choice.chosen
     if chosen is None or chosen.server == previous or not _is_unplanned(case, record, proof):
         return None
@@ -309,9 +302,9 @@ def _not_yet(case: GroupCase, cause: Cause, choice: _Choice) -> GroupPlan | None
 
 
 def _no_server(case: GroupCase, cause: Cause, found: tuple[Candidate, ...]) -> GroupPlan:
-    """Return a plan whose verdict says that no server can run the group.
+    """Return a plan that reports that no server can run the group.
 
-    The verdict also names the groups whose placement rules exclude an otherwise healthy server.
+    The report also names the groups whose placement rules exclude an otherwise healthy server.
     """
     command, is_hint = _next_command(case)
     reasons: tuple[str, ...] = (cause.text, "no server can run the group now")
@@ -329,7 +322,7 @@ def _no_server(case: GroupCase, cause: Cause, found: tuple[Candidate, ...]) -> G
 
 
 def _kept_off(case: GroupCase) -> tuple[str, ...]:
-    """Return a message for each server that is ruled out by another group only."""
+    """Return a message for each server that only another group's placement rule excludes."""
     snapshot, places = case.snapshot, case.places
     listed = snapshot.specs.servers_of(case.name) if places is not None else ()
     return tuple(

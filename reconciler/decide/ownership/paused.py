@@ -1,4 +1,4 @@
-"""Suspends the coordinator's actions on a paused group, and reports what is suspended."""
+"""Suspends the coordinator's actions on a group in maintenance mode, and reports that."""
 
 from dataclasses import replace
 
@@ -37,18 +37,12 @@ def unless_paused(case: GroupCase, plan: GroupPlan) -> GroupPlan:
     is_running, owner = runs(snapshot, case.name), case.owner or ""
     is_silent = is_running and standing(snapshot, owner) in (Standing.SILENT, Standing.OFFLINE)
     if is_silent and is_spared(snapshot, owner):
-        return _blocked(
-            case, pause, f"{owner} sends no heartbeats, but is not fenced in maintenance mode"
-        )
+        return _blocked(case, pause, f"{owner} is silent, but is not fenced in maintenance mode")
     if write is None:
         return replace(plan, leaves=False)
     if is_running:
         return GroupPlan(verdict=quiet(case))
-    return _blocked(
-        case,
-        pause,
-        "the group is not running on any server, and is not started in maintenance mode",
-    )
+    return _blocked(case, pause, "the group is not running, and is not started in maintenance mode")
 
 
 def _allowed(case: GroupCase, write: Write) -> Write | None:

@@ -65,7 +65,7 @@ class Owners:
         return sorted(name for name in groups if _exclusion(self._snapshot, name) in EXCLUSIVE)
 
     def note(self, group: str, owner: str | None) -> None:
-        """Update the owners with the decision about one group."""
+        """Record the group's planned owner, so that later placements take it into account."""
         self._load[owner] += 1
         self._load[self.of.pop(group, None)] -= 1
         if owner:
@@ -259,9 +259,7 @@ class _Choice:
                 f"but unhealthy ({illness})" if illness and not faulty else "",
                 *(f"but {drawback}" for drawback in against),
                 f"but it also runs group {shared}" if shared else "",
-                "but the rolling update has not reached it yet"
-                if awaits_update(snapshot, server)
-                else "",
+                "but it is still to be updated" if awaits_update(snapshot, server) else "",
             )
             if text
         )
@@ -276,7 +274,7 @@ def _obstacle(
     planned: Owners,
     faulty: str | None,
 ) -> str | None:
-    """Explain why a present server that has the data cannot take the group; None if it can."""
+    """Explain why an online server with current data cannot run the group; None if it can."""
     spec = snapshot.specs.groups[group].spec
     if spec.exclusion == "require":
         for name in planned.exclusive_beside(group, server):
@@ -294,7 +292,7 @@ def _obstacle(
 
 
 def faulty_monitors(snapshot: Snapshot, group: str) -> dict[str, str]:
-    """Map each server on which a monitor of the group or of the server is faulty to a message."""
+    """Return a message, by server, for each faulty monitor of the group or of the server itself."""
     targets = {f"group/{group}", "all-groups", "server"}
     targets |= {f"resource/{name}" for name in snapshot.specs.resources_of(group)}
     found: dict[str, str] = {}

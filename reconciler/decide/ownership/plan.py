@@ -92,7 +92,7 @@ def plan_group(case: GroupCase) -> GroupPlan:
 
 
 def plan_deleted(snapshot: Snapshot, keys: Keys, name: str) -> Write | None:
-    """Have the owner of a deleted group stop and release it.
+    """Ask the owner of a deleted group to stop and release it.
 
     Only the epoch is kept: if the group is applied again, it starts like a new one.
     """
@@ -253,7 +253,7 @@ def _without_proof(case: GroupCase, record: Ownership) -> GroupPlan | None:
 
 
 def _stuck(case: GroupCase, record: Ownership) -> Verdict | None:
-    """Report that the owner cannot stop the group, so nobody else may start it."""
+    """Report that the owner cannot stop the group, so no other server may start it."""
     status = case.snapshot.group_status.get((record.owner or "", case.name))
     if status is None or status.epoch != record.epoch or not status.stuck:
         return None
@@ -306,10 +306,7 @@ def _leave(case: GroupCase, record: Ownership) -> GroupPlan:
 
 
 def _leaves_first(case: GroupCase, owner: str) -> str | None:
-    """Return the group that this group follows by colocation, if that is about to leave `owner`.
-
-    Otherwise return None.
-    """
+    """Return the group that this one is colocated with if it is leaving `owner`; else None."""
     leader, places = case.snapshot.specs.relations.leader.get(case.name, ""), case.places
     if places is None:
         return None
@@ -318,7 +315,7 @@ def _leaves_first(case: GroupCase, owner: str) -> str | None:
 
 
 def _taken_by_rivals(case: GroupCase) -> set[str | None]:
-    """Return the servers that incompatible groups are moving to, as when two servers drain."""
+    """Return the servers to which groups that must not share a server with this one are moving."""
     snapshot, leaving = case.snapshot, case.places.leaving if case.places else ()
     party = (case.name, *departures.followers_on(snapshot, case.name, case.owner or ""))
     rivals = (rival for name in party for rival in incompatible(snapshot, name))
@@ -328,7 +325,7 @@ def _taken_by_rivals(case: GroupCase) -> set[str | None]:
 
 
 def _awaited_by(case: GroupCase, owner: str) -> str | None:
-    """Return the group that this group follows by colocation, if this group must stop first.
+    """Return the group that this one is colocated with, if it must wait for this one to stop.
 
     That happens when both leave `owner` and `stopAfter` orders them. Otherwise return None.
     """

@@ -1,6 +1,6 @@
-"""Predicts which groups will come to this server next, so that it can prepare them.
+"""Predicts which groups will move to this server next, so that it can prepare for them.
 
-A prediction neither assigns nor starts a group. A wrong prediction costs only a few milliseconds.
+A prediction neither assigns nor starts a group. A wrong one costs only a few milliseconds.
 """
 
 from reconciler.decide.memo import memoized

@@ -26,7 +26,7 @@ class Places:
     leaving: set[str] = field(default_factory=set)
 
     def note(self, record: Ownership) -> None:
-        """Update the locations with the decision about one group."""
+        """Record the group's planned server, so that later placements take it into account."""
         self.leaving.discard(record.group)
         if record.owner is None:
             self.on.pop(record.group, None)
@@ -37,7 +37,7 @@ class Places:
 
 
 def places_of(snapshot: Snapshot) -> Places:
-    """Return the stored locations of the groups; nothing if no group has a placement relation."""
+    """Return the stored locations of all groups; empty if there are no placement constraints."""
     places = Places()
     if snapshot.specs.relations.is_empty:
         return places

@@ -86,7 +86,7 @@ def repeated_losses(failures: Sequence[Failure], wall: float) -> int:
 
 
 def next_try(failures: Sequence[Failure], wall: float) -> float:
-    """Return the wall-clock time of the group's next retry.
+    """Return the wall-clock time of the next attempt to start the failed group.
 
     The backoff depends on the failures since the last successful run. It grows once per failed
     retry, and not once per server on which that retry fails. Otherwise a short outage would last

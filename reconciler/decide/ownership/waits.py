@@ -34,7 +34,7 @@ class Wait:
 
 @dataclass(frozen=True, slots=True)
 class _Wording:
-    """The wording of a wait: what the other group must do, and what follows the timeout."""
+    """The phrases for a message about a wait: the awaited state, and the action on timeout."""
 
     wanted: str
     goes_on: str
@@ -55,7 +55,7 @@ _LEAVE = _Wording("to stop", "leaves anyway", "keeps waiting")
 def wait_to_start(
     snapshot: Snapshot, group: str, since_wall: float, stopping: Collection[str] = ()
 ) -> Wait | None:
-    """Return what the group waits for before it starts; None if it may start.
+    """Return the wait for other groups that delays this group's start; None if it may start.
 
     Groups that are `stopping` do not count as online.
     """
@@ -65,10 +65,7 @@ def wait_to_start(
 
 
 def started_without(snapshot: Snapshot, group: str) -> str:
-    """Return the groups in the `after` list of `group` that are not online, comma-separated.
-
-    Return "" if all of them are online.
-    """
+    """Return the groups in the group's `after` list that are not online, comma-separated."""
     return ", ".join(entry.group for entry in _missing(snapshot, group))
 
 
@@ -78,7 +75,7 @@ def _missing(snapshot: Snapshot, group: str) -> tuple[AfterSpec, ...]:
 
 
 def wait_to_stop(snapshot: Snapshot, group: str, since_wall: float) -> Wait | None:
-    """Return what the group waits for before a requested stop; None if it may stop."""
+    """Return the wait for other groups that delays a requested stop; None if the group may stop."""
     entries = snapshot.specs.groups[group].spec.stop_after
     running = [entry for entry in entries if runs(snapshot, entry.group)]
     return _wait(snapshot, running, since_wall, _STOP)
@@ -98,10 +95,7 @@ def wait_to_restart(
 def wait_to_leave(
     snapshot: Snapshot, entries: Iterable[StopAfterSpec], since_wall: float
 ) -> Wait | None:
-    """Return the wait of a running group for the groups that must leave its server first.
-
-    Return None if it need not wait.
-    """
+    """Return the wait for other groups that must leave the group's server first, or None."""
     return _wait(snapshot, entries, since_wall, _LEAVE)
 
 

@@ -36,10 +36,7 @@ def withheld_for(snapshot: Snapshot, record: Ownership, owner: str) -> tuple[Wit
 
 
 def stopped_with(record: Ownership, withheld: tuple[Withheld, ...]) -> tuple[str, ...]:
-    """Return the record's `stopped_resources`, with its withheld resources replaced.
-
-    The result has the resources that an operator stopped, plus those in `withheld`.
-    """
+    """Return the resources to keep stopped: those that an operator stopped, plus `withheld`."""
     by_people = set(record.stopped_resources) - {each.resource for each in record.withheld}
     return tuple(sorted(by_people | {each.resource for each in withheld}))
 

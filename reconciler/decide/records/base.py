@@ -1,4 +1,4 @@
-"""Defines the base of all records, and which versions of them agents understand."""
+"""Defines the base class of all records in the store, and their schema versions."""
 
 from typing import Self
 

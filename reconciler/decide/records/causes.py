@@ -29,7 +29,7 @@ class CauseCode(StrEnum):
 
 
 class Requester(StrEnum):
-    """Who asked for an operation."""
+    """The kind of requester of an operation: an operator, a monitor or a final action."""
 
     PERSON = "person"
     MONITOR = "monitor"
@@ -51,7 +51,7 @@ _FIRST_HINTS = ("clusterctl barrier", "clusterctl status")
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """Why something happens to a group: the code for rules, the text for people."""
+    """The reason for a change to a group, as a code for decisions and a text for operators."""
 
     text: str
     code: CauseCode = CauseCode.OTHER
@@ -83,7 +83,7 @@ DELETED = Cause(_FIRST_TEXTS[CauseCode.DELETED], CauseCode.DELETED)
 
 
 class CausedRecord(Record):
-    """A record that says why it was written."""
+    """The base of records that store the reason for which they were written."""
 
     cause: str = ""
     cause_code: CauseCode = CauseCode.OTHER

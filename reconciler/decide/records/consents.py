@@ -1,4 +1,4 @@
-"""Records which of an operator's consents to format a disk were used; each allows one `mkfs`."""
+"""Defines the record of the `formatConsent` values used so far; each allows one `mkfs`."""
 
 from reconciler.decide.records import Record
 

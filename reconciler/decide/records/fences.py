@@ -1,4 +1,4 @@
-"""Records fences: the one in progress, and the last result for each server."""
+"""Defines the fencing records: the fence in progress, and the last result for each server."""
 
 from enum import StrEnum
 
@@ -24,9 +24,9 @@ class FenceReason(StrEnum):
 class FenceIntent(Record):
     """The fence that is in progress (run/fence-slot). Only one fence runs at a time.
 
-    `covers` lists the victim's boot ids that a confirmed power-off proves ended. Only the named
-    incarnation of the executor may act on the intent, because a restarted agent does not know when
-    the intent was stored. `executor_boot` is the boot in which that incarnation runs.
+    `covers` lists the victim's boot ids that a confirmed power-off proves ended. The executor is
+    the server that carries out the fence, in its boot `executor_boot`. It may act only in the named
+    store session, because a restarted agent does not know the intent's age.
 
     The intent is valid for `valid_for_s` seconds. Other servers count that time on their monotonic
     clocks from when they first see the intent. The executor counts from `counts_from`, which it
@@ -115,12 +115,12 @@ class KnownDevice(BaseModel):
 
     @property
     def is_own(self) -> bool:
-        """Return whether the device surely belongs to this machine."""
+        """Return whether the fence device is known to control this machine."""
         return not self.read_off and not self.belongs_to
 
 
 class Identity(Record):
-    """run/identities/<server>: the machine on which this server runs, as it reports itself.
+    """The machine on which a server runs, as the server reports it (run/identities/<server>).
 
     It has the SMBIOS UUID ("" without one), the `boots` that ran on the machine, and the fence
     devices known to belong to it. `virtual` means that a hypervisor can pause it together with its

@@ -27,7 +27,7 @@ class Proof(StrEnum):
 
 
 class Candidate(Record):
-    """Why a server was or was not chosen for a group."""
+    """A server that was considered for a group, and the reason why it was or was not chosen."""
 
     server: str
     eligible: bool
@@ -161,13 +161,13 @@ class Phase(StrEnum):
 
 
 class Verdict(Record):
-    """run/verdicts/<group>: the coordinator's explanation for a group that is not simply running.
+    """The coordinator's explanation of a group's abnormal state (run/verdicts/<group>).
 
     `next_try_wall` is when the group is tried again automatically (0: not planned). `stranded`
     means that its server is drained, and no other one can run it. `is_hint` means that
-    `next_command` only shows or hastens something, and the group may recover without it.
-    `waits_since_wall` is when the group began to wait for other groups (0: it does not). `cut_off`
-    tells why clients cannot reach one of its addresses.
+    `next_command` is optional, and the group may recover without it. `waits_since_wall` is when the
+    group began to wait for other groups (0: it does not). `cut_off` tells why clients cannot reach
+    one of its addresses.
     """
 
     group: str
@@ -185,7 +185,7 @@ class Verdict(Record):
     @model_validator(mode="before")
     @classmethod
     def _understand_texts(cls, data: Any) -> Any:
-        """Fill in the fields that an older coordinator did not write, from its texts."""
+        """Derive the fields that older coordinators do not write from the record's messages."""
         if not isinstance(data, Mapping):
             return data
         stranded, hint = is_drained(data.get("reasons")), is_hint(data.get("next_command"))
@@ -207,10 +207,10 @@ class FailureKind(StrEnum):
 class Failure(Record):
     """One failed run of a group on a server.
 
-    It counts towards the failover limit for a while. `spec` is the digest of the specs that failed,
-    `ran_s` the time from the grant to the failure. `everywhere` means that no other server could
-    have run it either. `while_starting` says whether a lost server was still starting the group;
-    None means unknown.
+    Recent ones count towards `maxFailures`. `spec` is the digest of the specs that failed, `ran_s`
+    the time from the grant to the failure. `everywhere` means that no other server could have run
+    it either. `while_starting` says whether a lost server was still starting the group; None means
+    unknown.
     """
 
     server: str

@@ -1,4 +1,4 @@
-"""Records the runs of jobs."""
+"""Defines the records of scheduled jobs and their runs."""
 
 from enum import StrEnum
 

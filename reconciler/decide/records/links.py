@@ -1,4 +1,4 @@
-"""Records what a server knows about the links and networks of floating addresses."""
+"""Defines a server's report on the network links that floating addresses use."""
 
 from enum import StrEnum
 

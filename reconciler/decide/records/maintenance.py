@@ -1,4 +1,4 @@
-"""Defines the maintenance records: pauses, move-backs, and the one procedure in progress.
+"""Defines the records of maintenance mode, move-backs, and updates, reboots and shutdowns.
 
 Agents of the first release ignore these keys.
 """
@@ -40,7 +40,7 @@ class Pause(Record):
 
 
 def pause_name(target: str) -> str:
-    """Return the last part of the key of this target's pause."""
+    """Return the name under run/pauses/ at which the target's maintenance mode is stored."""
     return target.replace("/", ".")
 
 
@@ -89,7 +89,7 @@ class ProcedureKind(StrEnum):
 
 
 class ProcedureState(StrEnum):
-    """The state of a procedure.
+    """The state of an update, reboot or shutdown.
 
     HALTED waits for an operator. An operator sets CANCELLING, and the coordinator then cleans up.
     """
@@ -103,7 +103,7 @@ class ProcedureState(StrEnum):
 
 
 class ProcedureStep(StrEnum):
-    """The steps of a procedure, in order. The affected server runs COMMAND and POWER itself."""
+    """The steps of an update, reboot or shutdown. The affected server runs COMMAND and POWER."""
 
     CHECK = "check"
     STOP = "stop"
@@ -115,7 +115,7 @@ class ProcedureStep(StrEnum):
 
 
 class CommandResult(Record):
-    """How the command of an update ended on a server. `problem` is "" after a success."""
+    """The result of the update command on one server. `problem` is "" after a success."""
 
     problem: str = ""
     output: str = ""
@@ -166,7 +166,7 @@ class Procedure(Record):
 
     @property
     def is_open(self) -> bool:
-        """Whether the procedure has not ended, so that no other one can begin."""
+        """Whether this update, reboot or shutdown is unfinished, and so blocks any other."""
         ended = (ProcedureState.CANCELLED, ProcedureState.FAILED, ProcedureState.DONE)
         return self.state not in ended
 

@@ -1,4 +1,4 @@
-"""The settings of a server's store member, as a part of `ServerFacts`."""
+"""Defines the settings of a server's etcd member, which are a part of `ServerFacts`."""
 
 from pydantic import BaseModel, ConfigDict
 

@@ -33,7 +33,7 @@ class MirrorCheck(Record):
         return self.ended == "done" and self.different > 0 and not self.repair
 
     def __str__(self) -> str:
-        """Describe the findings."""
+        """Describe the result of the comparison for an operator."""
         if self.ended != "done":
             return f"ended early ({self.ended})" if self.ended else "in progress"
         if self.different == 0:

@@ -56,7 +56,7 @@ class PostedFailure(Record):
 
 
 class ListenerStatus(Record):
-    """status/<server>/listeners/<listener>: where the server listens, or why it cannot."""
+    """The address on which a server listens, or its error (status/<server>/listeners/<name>)."""
 
     url: str = ""
     error: str = ""

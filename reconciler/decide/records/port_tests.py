@@ -1,4 +1,4 @@
-"""Records the tests of TCP ports between servers, which `doctor` asks for in an `Inquiry`."""
+"""Defines the records of the TCP port tests between servers that `clusterctl doctor` requests."""
 
 from enum import StrEnum
 

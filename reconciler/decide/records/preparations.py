@@ -1,4 +1,4 @@
-"""Records that the target of a move is ready for the group."""
+"""Defines the record by which the target server of a move reports that it is prepared."""
 
 from reconciler.decide.records.base import Record
 

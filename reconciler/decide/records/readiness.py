@@ -85,7 +85,7 @@ class ExistingData(BaseModel):
 
 
 class Findings(BaseModel):
-    """The warnings and facts for a resource that is not applied yet."""
+    """The warnings and facts from a server's check of a resource that is not applied yet."""
 
     model_config = ConfigDict(frozen=True, extra="ignore")
 
@@ -95,7 +95,7 @@ class Findings(BaseModel):
 
 
 class ServerReadiness(Record):
-    """status/<server>/readiness: the results of a server's checks, made without starting anything.
+    """The results of a server's prerequisite checks (status/<server>/readiness).
 
     `checked` maps each resource that was checked to its group, in the specs of `revision`. `lacks`
     (missing prerequisites) and `facts` are by resource. Facts, such as the version of a program,
@@ -117,7 +117,7 @@ class ServerReadiness(Record):
     findings: dict[str, dict[str, Findings]] = Field(default_factory=dict)
 
     def lacks_of(self, group: str) -> Iterator[tuple[str, Lack]]:
-        """Yield (resource, missing prerequisite) for all that keeps the group from starting."""
+        """Yield (resource, prerequisite) for each missing prerequisite of the group's resources."""
         for resource, lacks in self.lacks.items():
             if self.checked.get(resource) == group:
                 yield from ((resource, lack) for lack in lacks)

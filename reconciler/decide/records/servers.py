@@ -1,4 +1,4 @@
-"""Records servers: sessions, the coordinator, drains, holds and challenges."""
+"""Defines the records about servers: sessions, coordinator, drains, holds, liveness checks."""
 
 from reconciler.decide.records.base import Record
 from reconciler.decide.records.causes import RequestedRecord
@@ -79,7 +79,7 @@ class Cordon(RequestedRecord):
 
     @property
     def ending_boot(self) -> str:
-        """Return the boot that is being shut down gracefully; "" if there is none."""
+        """Return the server's boot id if it is shutting down gracefully; otherwise ""."""
         return self.boot_id or self.last_boot
 
 

@@ -86,7 +86,7 @@ class FencingTest(Record):
 
 
 class ServerStatus(Record):
-    """status/<server>/server: what the server reports about itself."""
+    """The status that a server reports about itself (status/<server>/server)."""
 
     server: str
     boot_id: str
@@ -108,7 +108,7 @@ class ServerStatus(Record):
 
 
 class ServerFacts(Record):
-    """status/<server>/facts: a server's own measurements, for `doctor` and the checks of `apply`.
+    """A server's measurements for `clusterctl doctor` and `apply` (status/<server>/facts).
 
     `fsync_ms` and `store_ms` are the slowest of a few tries. `boot_s` is the time from power-on to
     the agent's first start. `interfaces` maps a network to the interface with this server's
@@ -137,7 +137,7 @@ class ServerFacts(Record):
 
 
 class FinalActionTaken(Record):
-    """A final action that counts towards the reboot limit."""
+    """A past final recovery action, such as a reboot, that counts towards `rebootLimit`."""
 
     action: str
     reason: str = ""
@@ -160,7 +160,7 @@ class MonitorState(StrEnum):
 
 
 class MonitorStatus(Record):
-    """status/<server>/monitors/<monitor>: a monitor's state and recovery counters on one server.
+    """A monitor's state and recovery counters on a server (status/<server>/monitors/<name>).
 
     `failures` and `healthy` count probes in a row. `spec` is a digest of the monitor's spec: the
     counters are reset when the spec changes. `waiting` tells why the next step of the recovery is

@@ -21,7 +21,7 @@ class SyncState(StrEnum):
 
 
 class Commit(BaseModel, frozen=True, defer_build=True):
-    """A commit of git. `dirty` means that the specs in the checkout differ from it."""
+    """A git commit. `dirty` means that the checked-out specs have uncommitted changes."""
 
     id: str
     author: str = ""
@@ -41,7 +41,7 @@ class Difference(BaseModel, frozen=True, defer_build=True):
 
 
 class Baseline(BaseModel, frozen=True, defer_build=True):
-    """The last time at which the cluster matched the files. `digest` is that of the files."""
+    """The time at which the cluster last matched the spec files, and the files' `digest`."""
 
     revision: int
     origin: str

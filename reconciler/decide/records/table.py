@@ -1,4 +1,4 @@
-"""Maps each area of the store to its kind of record.
+"""Maps each key prefix in the store to the class of its records.
 
 A new kind is declared here, in `keys`, and in `Snapshot`.
 

@@ -27,7 +27,7 @@ MAX_HOLD_S = 4 * 3600.0
 
 
 def hold_of(snapshot: Snapshot, server: str) -> Hold | None:
-    """Return the current or pending hold that lets this server's agent be down."""
+    """Return the `agent hold` that allows this server's agent to be stopped, or None."""
     stored = snapshot.holds.get(server)
     if stored is None:
         return None
@@ -141,11 +141,7 @@ def end_of_holds(snapshot: Snapshot, keys: Keys) -> list[Write]:
             keys.hold(name),
             None,
             stored.mod_revision,
-            Reason.of(
-                "server_hold_ended",
-                server=name,
-                reason="the server was rebooted, fenced or removed",
-            ),
+            Reason.of("server_hold_ended", server=name, reason="rebooted, fenced or removed"),
         )
         for name, stored in sorted(snapshot.holds.items())
         if _other_boot(snapshot, stored.record) or name not in snapshot.specs.servers

@@ -19,7 +19,7 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def cordon_of(snapshot: Snapshot, server: str) -> Cordon | None:
-    """Return the cordon that currently applies to this server."""
+    """Return the record that currently marks the server as drained or shutting down, or None."""
     stored = snapshot.cordons.get(server)
     if stored is None or _is_over(snapshot, stored.record):
         return None
@@ -27,7 +27,7 @@ def cordon_of(snapshot: Snapshot, server: str) -> Cordon | None:
 
 
 def _is_over(snapshot: Snapshot, cordon: Cordon) -> bool:
-    """Return whether the cordon was for one boot only, and the server has started again since."""
+    """Return whether the drain was to last until the next reboot, and the server has rebooted."""
     session = snapshot.sessions.get(cordon.server)
     newer = session is not None and session.record.boot_id != cordon.boot_id
     return bool(cordon.boot_id) and newer
@@ -72,7 +72,7 @@ def takes_back(snapshot: Snapshot, server: str, group: str) -> bool:
 
 
 def _has_last_copy(snapshot: Snapshot, server: str, name: str) -> bool:
-    """Return whether the server has this mirror's data, and no available server has it."""
+    """Return whether this server has the mirror's current data, and no available server does."""
     spec, copies = snapshot.specs.resources[name].spec, snapshot.mirrors.get(name)
     if copies is None or spec.side_of("", ()) is None:
         return False
@@ -106,7 +106,7 @@ def groups_on(snapshot: Snapshot, server: str) -> list[str]:
 
 
 def plan_cordon(snapshot: Snapshot, keys: Keys, operation: Operation) -> Write | None:
-    """Return the cordon that a drain still has to store, if any."""
+    """Return the write that marks the server as drained, unless that is already stored."""
     server = operation.target.removeprefix("server/")
     stored = snapshot.cordons.get(server)
     wanted = operation.boot_id or ""
@@ -166,7 +166,7 @@ def drain_result(snapshot: Snapshot, server: str) -> tuple[bool, str] | None:
 
 
 def end_of_cordons(snapshot: Snapshot, keys: Keys) -> list[Write]:
-    """Return writes that delete the cordons of finished shutdowns and of removed servers."""
+    """Return writes that delete the drain records of rebooted and of removed servers."""
     return [
         Write(keys.cordon(name), None, stored.mod_revision)
         for name, stored in sorted(snapshot.cordons.items())
@@ -192,10 +192,7 @@ def plan_undrain(snapshot: Snapshot, keys: Keys, operation: Operation) -> tuple[
 
 
 def awaits_update(snapshot: Snapshot, server: str) -> bool:
-    """Return whether a running update has yet to drain this server.
-
-    A group placed on the server would then have to move again.
-    """
+    """Return whether a running update has yet to drain the server, and so move its groups."""
     stored = snapshot.procedures.get(CLUSTER)
     if stored is None or stored.record.kind is not ProcedureKind.UPDATE:
         return False

@@ -1,15 +1,14 @@
-"""The proof `expired`: the deadline has passed by which the owner must have stopped a group.
+"""Implements the proof `expired`: the owner's timers must have stopped the group by now.
 
-It rests on the owner's own clockwork, and needs that its session is gone without a successor. There
-are two ways, and docs/internals/safety-argument.md has the argument:
+The proof requires that the owner's store session has ended and no new one was created. It applies
+in two cases, which docs/internals/safety-argument.md justifies:
 
-* the group was granted under `onStoreLoss: stop` to a boot with an armed watchdog, and the owner
-  holds no group that it keeps. Its heartbeat daemon stopped the group D after its last proof, or
-  the watchdog reset the machine W later;
-* the owner has promised to fence itself (`promises`), and no majority has acknowledged it either.
+* The group was assigned under `onStoreLoss: stop` to a server with an armed watchdog and no group
+  under `keep`. Its dead-man timer has stopped the group, or else its watchdog has reset it.
+* The owner has promised to fence itself (`promises`), and has lost contact with the majority.
 
-Invariant: the deadlines are those of the grant, held in the ownership record. An owner starts
-nothing of such a group before its heartbeat daemon holds a deadline that is not longer.
+Invariant: the timeouts are those in the ownership record. An owner starts such a group only once
+its heartbeat daemon enforces timeouts that are no longer than those.
 """
 
 from collections.abc import Iterator
@@ -90,7 +89,7 @@ def broken_terms(snapshot: Snapshot, record: Ownership) -> str | None:
 
 
 def must_hold(snapshot: Snapshot) -> bool:
-    """Return whether this server runs, or may start, a group that others take over on a timeout."""
+    """Return whether this server runs, or may start, a group that fails over on a timeout alone."""
     may_start = session_proven(snapshot) and not _only_lacks_the_store(snapshot)
     for name in own_groups(snapshot):
         local = snapshot.local_groups.get(name)
@@ -102,7 +101,7 @@ def must_hold(snapshot: Snapshot) -> bool:
 
 
 def _only_lacks_the_store(snapshot: Snapshot) -> bool:
-    """Return whether this server's dead-man time has passed, although it hears a majority.
+    """Return whether the dead-man timer has expired although a majority still sends heartbeats.
 
     Such a server has lost only the store. It starts nothing, so the watchdog need not reset it once
     its expiring groups have stopped. An isolated server must still be reset: its lease renewals may
@@ -113,10 +112,7 @@ def _only_lacks_the_store(snapshot: Snapshot) -> bool:
 
 
 def longest_deadlines(snapshot: Snapshot) -> tuple[float, float] | None:
-    """Return the maximum dead-man and watchdog timeouts that this server's grants allow.
-
-    None means no limit.
-    """
+    """Return the maximum dead-man and watchdog timeouts that local groups allow, or None."""
     bound = [
         stored.record
         for stored in snapshot.ownerships.values()
@@ -142,10 +138,7 @@ def wait_s(record: Ownership) -> float | None:
 
 
 def self_end_s(terms: Ownership | Promise) -> float:
-    """Return how many seconds a server with these timeouts needs to fence itself.
-
-    The time is as measured by the local clock.
-    """
+    """Return the seconds, by the local clock, that a server needs to fence itself."""
     longest = (terms.dead_man_s + terms.watchdog_s) * (1 + CLOCK_DRIFT) + RESET_S
     return longest / (1 - CLOCK_DRIFT)
 
@@ -231,7 +224,7 @@ def _sessionless_since(snapshot: Snapshot, server: str) -> float | None:
 
 
 def valid_promise(snapshot: Snapshot, record: Ownership) -> Promise | None:
-    """Return the owner's self-fencing promise if this group may rely on it now."""
+    """Return the owner's promise to fence itself, if the group's failover may rely on it now."""
     owner, expiry = record.owner or "", snapshot.specs.expiries.get(record.group)
     promise = promise_of(snapshot, owner, record.boot_id)
     if promise is None or expiry is None or promise.servers != servers_digest(snapshot):
@@ -256,7 +249,7 @@ def degraded_mirror(snapshot: Snapshot, group: str) -> str | None:
 
 
 def why_no_expiry(snapshot: Snapshot, record: Ownership) -> tuple[str, ...]:
-    """Explain why the owner's watchdog cannot currently serve as the proof for this group."""
+    """Explain why the owner's watchdog does not count as fencing for this group right now."""
     owner, expiry = record.owner or "", snapshot.specs.expiries.get(record.group)
     promise = promise_of(snapshot, owner, record.boot_id)
     if expiry is None or (promise is None and wait_s(record) is None):

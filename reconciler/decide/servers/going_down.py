@@ -20,10 +20,7 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def reboot_in_the_way(snapshot: Snapshot, victim: str) -> Advice | None:
-    """Explain why fencing `victim` would lose the quorum while another server shuts down.
-
-    Return None if it would not.
-    """
+    """Explain why fencing `victim` would lose the quorum during a planned reboot, or None."""
     answering = {one.server for one in snapshot.store_members if one.answered_at is not None}
     going = sorted(name for name in answering - {victim} if _goes_down(snapshot, name))
     staying = answering - {victim, *going}
@@ -34,7 +31,7 @@ def reboot_in_the_way(snapshot: Snapshot, victim: str) -> Advice | None:
 
 
 def about_to_be_fenced(snapshot: Snapshot) -> Iterator[str]:
-    """Yield the servers whose fence or drill somebody has asked for."""
+    """Yield the servers for which an operator has requested a fence or a fence drill."""
     for stored in snapshot.operations.values():
         operation = stored.record
         if operation.is_open and operation.kind in (OperationKind.FENCE, OperationKind.FENCE_DRILL):

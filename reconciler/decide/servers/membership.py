@@ -38,7 +38,7 @@ class Standing(StrEnum):
 
 
 class Role(StrEnum):
-    """What this server may decide for the cluster."""
+    """The role of this server in making decisions for the cluster; see `role`."""
 
     COORDINATOR = "coordinator"
     VACANT = "vacant"
@@ -58,7 +58,7 @@ def unreadable(snapshot: Snapshot, *keys: str) -> str | None:
 
 
 def proven_off(snapshot: Snapshot, server: str, boot_id: str) -> bool:
-    """Return whether a fence proves that this boot of the server is over."""
+    """Return whether a successful fence proves that this boot of the server has ended."""
     fence = snapshot.fences.get(server)
     return fence is not None and fence.record.proof_for(boot_id) is not None
 
@@ -103,7 +103,7 @@ def fence_is_current(snapshot: Snapshot, server: str) -> bool:
 
 
 def session_of(snapshot: Snapshot, server: str) -> Stored[Session] | None:
-    """Return the server's session; None if it has none, or was fenced since creating it."""
+    """Return the server's store session; None if it has none, or was fenced since creating it."""
     session = snapshot.sessions.get(server)
     if session is None or proven_off(snapshot, server, session.record.boot_id):
         return None
@@ -111,16 +111,13 @@ def session_of(snapshot: Snapshot, server: str) -> Stored[Session] | None:
 
 
 def common_schema(snapshot: Snapshot) -> int:
-    """Return the newest record schema that all running agents can read.
-
-    New records are written in that schema.
-    """
+    """Return the schema version for new records: the newest that all running agents can read."""
     read = [stored.record.reads_schema for stored in snapshot.sessions.values()]
     return max(OLDEST_SCHEMA, min([SCHEMA, *read]))
 
 
 def can_judge(snapshot: Snapshot) -> bool:
-    """Return whether this server may declare other servers silent.
+    """Return whether this server may conclude that another server's heartbeats have stopped.
 
     It must not do so after it has stalled itself, because it may have missed their heartbeats.
     """
@@ -135,7 +132,7 @@ def can_judge(snapshot: Snapshot) -> bool:
 
 @memoized
 def reachable_peers(snapshot: Snapshot) -> dict[str, PeerView]:
-    """Return the servers that this server hears right now."""
+    """Return the servers from which this server currently receives heartbeats."""
     return {
         name: peer
         for name, peer in sorted(snapshot.peers.peers.items())
@@ -187,7 +184,7 @@ def _new_boot(peer: PeerView | None, fence: FenceRecord) -> bool:
 
 
 def session_proven(snapshot: Snapshot) -> bool:
-    """Return whether this agent's lease is confirmed now, and matches the stored session."""
+    """Return whether this agent's etcd lease is still valid, and belongs to the stored session."""
     own = snapshot.own_session
     if own is None or snapshot.now >= own.valid_until:
         return False
@@ -216,7 +213,7 @@ def slot_end(slot: Stored[FenceIntent]) -> float:
 
 
 def _executor_is_over(snapshot: Snapshot, slot: Stored[FenceIntent]) -> bool:
-    """Return whether the intent's executor has rebooted or lost its session, and so cannot act."""
+    """Return whether the server that carries out the fence has rebooted or lost its session."""
     intent, session = slot.record, snapshot.sessions.get(slot.record.executor)
     boot = intent.executor_boot
     if session is not None and boot and session.record.boot_id != boot:
@@ -270,7 +267,7 @@ def _first_online(snapshot: Snapshot, other_than: str) -> str | None:
 
 
 def is_deaf(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the server's heartbeats arrive but report that it hears no majority."""
+    """Return whether the server sends heartbeats, but reports receiving none from a majority."""
     peer = snapshot.peers.peers.get(server)
     return peer is not None and hears_too_few(peer, snapshot.specs.servers)
 
@@ -299,9 +296,9 @@ def own_groups(snapshot: Snapshot) -> set[str]:
 
 
 def hears_majority(snapshot: Snapshot, within_s: float = 0.0) -> bool:
-    """Return whether this server and the servers that it hears form a majority of the cluster.
+    """Return whether this server and those whose heartbeats it receives form a majority.
 
-    Servers heard within the last `within_s` seconds count too, so that one late heartbeat does not
+    Any heartbeat within the last `within_s` seconds counts, so that one late heartbeat does not
     change the result.
     """
     heard = {

@@ -1,4 +1,4 @@
-"""Applies `heartbeatNeighbours` to fence devices. For heartbeats see `pulse.neighbours`."""
+"""Limits the servers that use a server's fence devices to its `heartbeatNeighbours`."""
 
 from collections.abc import Collection
 

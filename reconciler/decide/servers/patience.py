@@ -44,7 +44,7 @@ def tolerated_until(snapshot: Snapshot, server: str, since: float, *, idle: bool
 
 
 def _could_answer_since(snapshot: Snapshot) -> float:
-    """Return when the store became reachable again, if this server hears no majority.
+    """Return when the store became reachable again, if a majority's heartbeats are missing.
 
     One failed switch may have interrupted both the heartbeats and the store. Servers reconnect to
     the store over another network, some later than others. Before that, no server could prove that
@@ -57,7 +57,7 @@ def _could_answer_since(snapshot: Snapshot) -> float:
 
 
 def reads_off(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the server's own fence device has read *off* during this silence."""
+    """Return whether the server's fence device has reported *off* since its heartbeats stopped."""
     return snapshot.read_off_at.get(server, float("-inf")) > silent_since(snapshot, server)
 
 

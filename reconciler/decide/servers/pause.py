@@ -32,15 +32,15 @@ def pause_of_group(snapshot: Snapshot, group: str) -> Pause | None:
 
 
 def _target_of(snapshot: Snapshot, group: str) -> str:
-    """Return the pause target of a group. A hybrid disk's secondary is paused with its primary."""
+    """Return the group's name as a maintenance target; a standby group uses its main group's."""
     pairing = snapshot.specs.pairings.get(group)
     return f"group/{pairing.partner if pairing is not None and pairing.follows else group}"
 
 
 def pause_on(snapshot: Snapshot, server: str) -> Pause | None:
-    """Return a pause that forbids stopping the server, or None.
+    """Return the maintenance mode that forbids stopping the server, or None.
 
-    That is a pause of the whole cluster, or of a group on that server.
+    That is the maintenance mode of the whole cluster, or of a group on that server.
     """
     found = (pause_of_group(snapshot, group) for group in groups_on(snapshot, server))
     return pause_of(snapshot) or next(filter(None, found), None)
@@ -59,6 +59,6 @@ def is_spared(snapshot: Snapshot, server: str) -> bool:
 
 
 def still_unpaused(snapshot: Snapshot, keys: Keys, *groups: str) -> tuple[tuple[str, int], ...]:
-    """Return the conditions that make a write fail once the cluster or these groups are paused."""
+    """Return the comparisons that fail a write if maintenance mode begins for these groups."""
     targets = (CLUSTER, *(_target_of(snapshot, group) for group in groups))
     return tuple((keys.pause(pause_name(target)), 0) for target in targets)

@@ -31,7 +31,7 @@ def promise_of(snapshot: Snapshot, server: str, boot_id: str) -> Promise | None:
 
 
 def _is_wanted(snapshot: Snapshot) -> bool:
-    """Return whether a group relies on this server's self-fencing, and its daemon supports that."""
+    """Return whether a group needs this server to fence itself, and the heartbeat daemon can."""
     pulse, needed = snapshot.peers, snapshot.specs.promises_needed
     if pulse.self_fencing is None or not pulse.watchdog_s:
         return False
@@ -42,7 +42,7 @@ def _is_wanted(snapshot: Snapshot) -> bool:
 
 
 def _lacks_deadlines(snapshot: Snapshot) -> bool:
-    """Return whether a group lists `expired`, but was granted to this server without deadlines."""
+    """Return whether a local group accepts the proof `expired`, but has no recorded timeouts."""
     specs = snapshot.specs
     return can_promise(specs.cluster.spec, Expiry.ANY_WATCHDOG) and any(
         specs.expiries.get(name) is Expiry.ANY_WATCHDOG

@@ -1,4 +1,4 @@
-"""Finds the proof that an owner can no longer run its group.
+"""Finds the proof, such as a fence or a release, that a server no longer runs its group.
 
 Invariant: silence, a timeout without a watchdog, and a failed fence are not proofs.
 """

@@ -39,7 +39,7 @@ class Reach(Enum):
 
 
 def loss_after_s(timing: Timing) -> float:
-    """Return for how long a link or a heartbeat path must be out to count as lost."""
+    """Return how many seconds a link or heartbeat path must be down before it counts as lost."""
     return max(timing.stall_tolerance, timing.silence + _REPORT_S)
 
 

@@ -28,7 +28,7 @@ def members_known(snapshot: Snapshot, within_s: float = POLL_INTERVAL_S) -> bool
 def better_leader(snapshot: Snapshot) -> str | None:
     """Return the server whose etcd member should become leader; None if no change is due.
 
-    Nothing moves while any server is in doubt, a fence is open, or ownership has just changed.
+    The leader is not moved while a server is suspected or being fenced, or a group has just moved.
     """
     leader = next((m.server for m in snapshot.store_members if m.is_leader), None)
     owners = {owner for owner in owned_by(snapshot) if owner is not None}

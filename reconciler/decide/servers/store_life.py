@@ -24,15 +24,15 @@ def generation(snapshot: Snapshot) -> int:
 
 
 def first_epoch(snapshot: Snapshot) -> int:
-    """Return the epoch number at which the store's current generation begins.
+    """Return the highest epoch that may have been used before the store was last restored.
 
-    Only higher epochs are granted or started. All others date from before the last restore.
+    Groups are assigned and started only at higher epochs.
     """
     return generation(snapshot) << COUNTER_BITS
 
 
 def doubt(snapshot: Snapshot) -> str | None:
-    """Explain why this server must not act on this store; None if it may."""
+    """Explain why this server must not trust the store, as after a restore; None if it may."""
     if snapshot.unreadable:
         keys = Keys(snapshot.specs.cluster.metadata.name)
         if (problem := unreadable(snapshot, keys.store_life)) is not None:
@@ -59,7 +59,7 @@ def doubt(snapshot: Snapshot) -> str | None:
 
 
 def _has_newer_store(snapshot: Snapshot, number: int) -> str | None:
-    """Return a server that has announced a store generation above `number`, or None.
+    """Return a server whose heartbeats show that its store was restored more than `number` times.
 
     The server's last heartbeat counts even if the server is silent now.
     """
@@ -68,7 +68,7 @@ def _has_newer_store(snapshot: Snapshot, number: int) -> str | None:
 
 
 def is_replaced(snapshot: Snapshot) -> bool:
-    """Return whether a heartbeat announced a newer store generation than this server knows.
+    """Return whether another server's heartbeat shows that it uses a newer, restored store.
 
     An operator has then run `store restored`, and all groups are placed again without this server.
     """
@@ -77,7 +77,7 @@ def is_replaced(snapshot: Snapshot) -> bool:
 
 
 def left_from_before(snapshot: Snapshot) -> list[str]:
-    """Return the groups that may still run here at an epoch from before the restore."""
+    """Return the groups that may still run here and were started before the store was restored."""
     floor = first_epoch(snapshot)
     return [
         name
@@ -92,7 +92,7 @@ def in_doubt(snapshot: Snapshot, server: str) -> bool:
 
 
 def waiting(snapshot: Snapshot) -> tuple[str, str] | None:
-    """Return (reason, next command) while a restore blocks all grants; otherwise None."""
+    """Return (reason, next command) while no group may start because the store was restored."""
     life = snapshot.store_life
     if life is None or not life.record.doubted:
         return None

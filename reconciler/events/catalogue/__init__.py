@@ -1,4 +1,4 @@
-"""Every event that this package emits, one file per section of docs/reference/events.md."""
+"""Lists all events that the agent emits, in one file per section of docs/reference/events.md."""
 
 from collections.abc import Mapping
 

@@ -1,4 +1,4 @@
-"""Defines the events about notifications, listeners, and posts from external systems."""
+"""Defines the events about notifications, listeners, and messages from external systems."""
 
 from reconciler.events.entry import EventType, error, info, warning
 

@@ -82,7 +82,7 @@ def test_a_majority_must_be_left() -> None:
 
 def test_without_the_store_no_final_action_is_taken() -> None:
     snapshot = replace(failed_often().snapshot(), own_session=None)
-    assert "has not confirmed" in machine_obstacle(snapshot)
+    assert "needs a valid store session" in machine_obstacle(snapshot)
 
 
 def test_the_limit_counts_within_its_window() -> None:

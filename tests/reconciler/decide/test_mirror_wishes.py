@@ -108,8 +108,8 @@ def test_data_is_given_up_only_when_nothing_else_is_left() -> None:
     [
         ({"fresh": True}, "has never received a copy"),
         ({"consistent": False}, "has an incomplete copy"),
-        ({"engine": False}, "does not report"),
-        ({"boot_id": "other"}, "does not report"),
+        ({"engine": False}, "has not reported the state"),
+        ({"boot_id": "other"}, "has not reported the state"),
     ],
 )
 def test_a_side_that_holds_no_moment_is_not_promoted(side: dict[str, object], told: str) -> None:
@@ -188,7 +188,7 @@ def test_of_a_hybrid_disk_only_the_current_server_is_asked(kind: OperationKind) 
     assert told == "n3 now uses the disk that it shares with n4; specify n3 instead"
     nobody = hybrid().own(None, "web-standby", 3)
     told = refusal(asked(nobody, kind, "n4", for_s=60))
-    assert told.startswith("no server uses the disk of n4 now")
+    assert told.startswith("the disk of n4 is not in use")
     assert "clusterctl move group/web-standby --to n4" in told
 
 

@@ -183,7 +183,7 @@ def test_repeated_crashes_fail_over_at_once_and_warn() -> None:
     assert "group_owners_lost" in [write.reason.name for write in decision.writes if write.reason]
     scene.settle()
     scene.status(new.owner, new.epoch).settle()
-    assert "lost 10 times" in scene.tables["verdicts"]["web"].record.reasons[0]
+    assert "10 times, a server was lost" in scene.tables["verdicts"]["web"].record.reasons[0]
     assert repeated_losses(before, WALL + 61) == 0, "a steady run ends the warning"
 
 

@@ -65,7 +65,7 @@ def settled(made: Scene) -> MirrorRecord | None:
 def test_an_old_record_makes_nobody_a_candidate() -> None:
     found = candidates(restored().snapshot(), "web", Placing())
     assert {c.server for c in found if not c.eligible} == {"n1", "n2"}
-    assert "since the store was restored, it is not known" in found[0].reason
+    assert "servers are unknown since the store was restored" in found[0].reason
 
 
 def test_the_record_is_settled_by_what_both_sides_have() -> None:

@@ -160,7 +160,7 @@ async def test_what_an_engine_refuses_ends_the_wish_with_its_reason(
     async with cared.running():
         await cared.until(lambda: "data" in cared.state.mirror_sides)
     (result,) = cared.state.mirror_sides["data"].results
-    assert (result.ok, result.text) == (False, "the mirror engine is not running")
+    assert (result.ok, result.text) == (False, "its engine does not run")
 
 
 async def test_a_side_that_lost_the_other_one_knows_up_to_when_it_had_everything(

@@ -99,7 +99,9 @@ async def test_an_unknown_prerequisite_postpones_a_restart_visibly(group):
     runner, base, program, starts = group
     base.state = ResourceState.UNKNOWN
     assert runner.restart("program", "it does not answer")
-    await until(lambda: "address is not known" in runner.status().model_dump_json())
+    await until(
+        lambda: "address must start first, but is not known" in runner.status().model_dump_json()
+    )
     assert starts == []
     base.state = ResourceState.ACTIVE
     await until(lambda: starts == [program])
@@ -110,7 +112,7 @@ async def test_a_prerequisite_that_stays_unknown_fails_the_group(group, monkeypa
     monkeypatch.setattr(group_start, "MAX_UNKNOWN_S", 0.0)
     base.state = ResourceState.UNKNOWN
     assert runner.restart("program", "it does not answer")
-    await until(lambda: "address is not known" in runner.failure)
+    await until(lambda: "address must start first, but is not known" in runner.failure)
     assert starts == []
 
 

@@ -7,7 +7,7 @@ scene:
 - challenge: n2
 - no_session: n2
 decides: |
-  group web: given to n1 at epoch 2, proof none: n2 is unreachable but not proven stopped; the group accepts proof 'none'
+  group web: given to n1 at epoch 2, proof none: n2 is lost but not proven stopped; the group accepts proof 'none'
     may n1: preference 1
     may n3: preference 3
     no  n2: offline

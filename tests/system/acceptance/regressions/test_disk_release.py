@@ -113,7 +113,7 @@ def test_a_full_system_disk_under_a_sparse_image(lab: LabUnderTest) -> None:
         assert lab.run("n1", "sh", "-c", write.format("refused"))[0]
         online("n2")
         assert lab.output("n2", "sha256sum", "/var/lib/data/acknowledged") == digest
-        assert "after its storage failed" in clusterctl("events").stdout
+        assert "its storage failed, and it did not stop" in clusterctl("events").stdout
         cost_no_server()
     finally:
         lab.output("n1", "rm", f"{STATE}/filler", "/run/hang")
