@@ -238,7 +238,7 @@ class Agent:
         return FactsLoop(self.state, gauges)
 
     async def leave(self) -> None:
-        """End the session at once if this server is shutting down gracefully.
+        """End the store session at once if this server is shutting down gracefully.
 
         The other servers then need not wait for the lease to expire, even if this is the
         coordinator.
@@ -368,7 +368,7 @@ class Agent:
         timeout_s: float,
         directory: str,
     ) -> Sample:
-        """Run a script outside any resource's runner; see `loops.recovery_script.RunScript`."""
+        """Run a monitor's or a standby's script in the probe process; see `RunScript`."""
         log = self.config.run_directory / "scripts" / f"{name}.log"
         settings = {
             "command": [*script.interpreter, await self.host.scripts.place(script.text)],
@@ -433,7 +433,9 @@ async def _main(config: AgentConfig, path: Path) -> int:
 
 def main() -> int:
     """Run the `reconciler` command."""
-    parser = argparse.ArgumentParser(prog="reconciler", description="The agent of one server.")
+    parser = argparse.ArgumentParser(
+        prog="reconciler", description="Runs the cluster agent of this server."
+    )
     parser.add_argument("--config", type=Path, default=DEFAULT_CONFIG, metavar="FILE")
     parser.add_argument(
         "--check", action="store_true", help="check the configuration and the extensions, then exit"

@@ -42,11 +42,13 @@ def read_metadata(text: str) -> AgentMetadata:
     """
     found = _ELEMENT.search(text)
     if found is None:
-        raise NoMetadata("it printed no metadata" if text.strip() else "it printed nothing")
+        raise NoMetadata(
+            "the agent printed no metadata" if text.strip() else "the agent printed nothing"
+        )
     try:
         root = ET.fromstring(found[0])  # noqa: S314 - see the import
     except ET.ParseError as error:
-        raise NoMetadata(f"its metadata is not valid XML: {error}") from None
+        raise NoMetadata(f"the agent's metadata is not valid XML: {error}") from None
     return AgentMetadata(
         name=root.get("name", ""),
         summary=_text(root, "shortdesc"),

@@ -36,7 +36,7 @@ class BoundDriver:
         self._upkeep_epoch = 0
 
     async def observe(self) -> Observation:
-        """Return the state, changing nothing. On a timeout it is `UNKNOWN`, with the reason."""
+        """Return the resource's state. On a timeout it is `UNKNOWN`, with the reason."""
         self._seen = await self._observe()
         return self._seen
 
@@ -63,7 +63,7 @@ class BoundDriver:
         except HostError as error:
             raise ResourceError(str(error), output=error.output) from error
         except TimeoutError:
-            raise ResourceError(f"its checks took longer than {limit:g} s") from None
+            raise ResourceError(f"the pre-start checks took longer than {limit:g} s") from None
         self._prepared_at = self.place.clock.now()
 
     async def _end_preparation(self) -> None:
@@ -202,7 +202,7 @@ class BoundDriver:
                 return await self.spec.observe(self.place)
         except TimeoutError:
             return Observation(
-                ResourceState.UNKNOWN, reason="the operating system did not answer in time"
+                ResourceState.UNKNOWN, reason="the check of the resource's state timed out"
             )
         except (HostError, OSError) as error:  # such as no descriptor left
             return Observation(ResourceState.UNKNOWN, reason=str(error))
@@ -324,7 +324,7 @@ async def leftovers(host: Host) -> dict[str, int]:
 
 
 async def clear(host: Host, name: str, epoch: int) -> None:
-    """Stop what the named resource holds from `epoch` or earlier, without using its spec.
+    """Stop a resource that was started at `epoch` or earlier, without using its spec.
 
     The runner gets SIGTERM and 20 s, a systemd unit is stopped, a disk is unmounted, its mirror
     engine is terminated, and addresses are removed. Raises `HostError` if any of that fails.

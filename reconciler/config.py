@@ -26,16 +26,16 @@ class AgentConfig(Model):
     """What an agent must know before it can read the cluster's specs from the store."""
 
     api_version: Literal["clusterctl/v1"] = server_field(
-        "Version of the format.", default="clusterctl/v1"
+        "Version of this file's format.", default="clusterctl/v1"
     )
     kind: Literal["AgentConfig"] = server_field("AgentConfig.", default="AgentConfig")
     cluster: Name = server_field("Name of the cluster.")
     server: Name = server_field("Name of this server.")
     endpoints: tuple[Endpoint, ...] = server_field(
-        "Members of the store, this server's own first.", min_length=1
+        "URLs of the etcd members, the local one first.", min_length=1
     )
     pki_directory: Path = server_field(
-        "ca.crt, agent.crt and agent.key.", default=Path("/etc/clusterctl/pki")
+        "Directory of ca.crt, agent.crt and agent.key.", default=Path("/etc/clusterctl/pki")
     )
     state_directory: Path = server_field(
         "Directory for state that survives a reboot.", default=Path("/var/lib/clusterctl")
@@ -44,11 +44,11 @@ class AgentConfig(Model):
         "Directory for state that a reboot must clear.", default=Path("/run/clusterctl")
     )
     cluster_key_file: Path = server_field(
-        "Keys that sign heartbeats.", default=Path("/etc/clusterctl/cluster.key")
+        "File with the keys that sign heartbeats.", default=Path("/etc/clusterctl/cluster.key")
     )
     heartbeat_port: Port = server_field("UDP port of the heartbeats.", default=7400)
     boot_id_file: Path = server_field(
-        "Random id of this boot, made once per power-on.", default=Path("/run/clusterctl/boot-id")
+        "File with the random ID of the current boot.", default=Path("/run/clusterctl/boot-id")
     )
 
     @property

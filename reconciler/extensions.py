@@ -58,7 +58,7 @@ def load_extensions(
         if is_built_in(name):
             problem = "a built-in type has this name"
         elif len(same) > 1:
-            problem = "several packages declare this name"
+            problem = "several packages declare a type with this name"
         else:
             try:
                 model = _load(same[0], base)

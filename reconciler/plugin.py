@@ -212,12 +212,14 @@ class _Typed(Model):
         """The type's name, such as "floating-ip"."""
         names = get_args(cls.model_fields["type"].annotation)
         if len(names) != 1 or not isinstance(names[0], str):
-            raise TypeDefinitionError(f"{cls.__name__}.type must be a Literal of one name")
+            raise TypeDefinitionError(
+                f"{cls.__name__}.type must be a Literal with exactly one name"
+            )
         return names[0]
 
 
 class ResourceType(_Typed, ResourceSpec):
-    """Base of resource types. Drivers keep no state of their own: what runs is asked of the host.
+    """The base class of resource types. A type keeps no state: it asks the host what is running.
 
     Each method gets a `ResourceContext`. `bind` makes a `ports.driver.Driver` of both, adds the
     timeouts and turns `HostError` into `ResourceError`.
@@ -394,7 +396,7 @@ class ResourceType(_Typed, ResourceSpec):
     async def health(self, site: "MonitorContext", name: str, timeout_s: float) -> Sample:  # noqa: ARG002
         """Check the resource `name` more deeply than `observe`, for the monitor of its type.
         Changes nothing. Raises `HostError` if the check was not possible."""
-        return Sample(None, f"a {self.type} has no check of its own")
+        return Sample(None, f"resource type {self.type} has no built-in health check")
 
     async def keep(self, place: ResourceContext, permit: Permit) -> None:
         """Do periodic work while the resource is active, such as announcing an address.
@@ -405,7 +407,7 @@ class ResourceType(_Typed, ResourceSpec):
 
 
 class FenceType(_Typed):
-    """Base of fence types: one entry of a Server's `fencing.levels`."""
+    """The base class of fence types."""
 
     type: str = live_field("Type of the fence device; it decides the other fields.", example="ipmi")
 
@@ -475,7 +477,7 @@ Site = MonitorContext
 
 
 class MonitorType(_Typed, MonitorSpec):
-    """Base of monitor types: `sample` only; thresholds, timing and recovery are common."""
+    """The base class of monitor types, which only have to implement one probe (`sample`)."""
 
     @abstractmethod
     async def sample(self, site: MonitorContext) -> Sample:
@@ -545,7 +547,9 @@ class _Family(Generic[_Base]):
 
     def _add(self, found: type[_Base]) -> None:
         if taken := sorted(self._modules.keys() & found.aliases):
-            raise TypeDefinitionError(f"alias {taken[0]!r} of {found.__name__} is a type's name")
+            raise TypeDefinitionError(
+                f"alias {taken[0]!r} of {found.__name__} is already a type name"
+            )
         for name in (found.tag(), *found.aliases):
             if (first := self._loaded.setdefault(name, found)) is not found:
                 raise TypeDefinitionError(
@@ -629,7 +633,7 @@ def installed() -> Registry:
 
 
 def _quotes(module: str, word: str) -> bool:
-    """Return whether the source of a module has the word in quotes."""
+    """Return whether a module's source code contains the word as a quoted string."""
     found = importlib.util.find_spec(module)
     source = Path(found.origin).read_bytes() if found and found.origin else b""
     return f'"{word}"' in source.decode(errors="replace")
@@ -645,7 +649,9 @@ def _type_of(module: ModuleType, base: type[_Base]) -> type[_Base]:
         if value.__module__ == module.__name__ and not value.__name__.startswith("_")
     ]
     if len(types) != 1:
-        raise TypeDefinitionError(f"{module.__name__} must define one type, it has {len(types)}")
+        raise TypeDefinitionError(
+            f"{module.__name__} must define one type, but defines {len(types)}"
+        )
     if types[0].tag().replace("-", "_") != stem:
         raise TypeDefinitionError(
             f"{module.__name__} defines type {types[0].tag()!r}: name the module after the type"

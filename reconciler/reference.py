@@ -29,7 +29,7 @@ _COMMON: dict[str, type[BaseModel]] = {"resource": ResourceSpec, "monitor": Moni
 
 
 def pages(types: Registry) -> dict[str, str]:
-    """Return every page by its file name."""
+    """Return the text of every reference page, by file name."""
     names = topics(types)
     made = {file_name(topic): page(topic, types) for topic in names}
     return {"README.md": index(names, types), **made}
@@ -152,7 +152,9 @@ def stale(directory: Path, wanted: dict[str, str]) -> list[str]:
 
 def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog=COMMAND, description=__doc__)
-    parser.add_argument("--check", action="store_true", help="write nothing; 1 when stale")
+    parser.add_argument(
+        "--check", action="store_true", help="only check; exit with 1 if a page is stale"
+    )
     parser.add_argument("--directory", type=Path, default=DIRECTORY)
     chosen = parser.parse_args(arguments)
     directory: Path = chosen.directory

@@ -71,7 +71,7 @@ _JITTER = random.SystemRandom()
 
 @dataclass(frozen=True, slots=True)
 class _State:
-    """The stored state on which an apply is based."""
+    """The current spec revision as read from the store, which an apply builds on."""
 
     revision: int
     head_mod: int
@@ -126,7 +126,7 @@ class SpecRepository:
         stored = await self._store.get(self._keys.revision(revision))
         if stored is None:
             raise UnknownRevision(
-                f"revision {revision} does not exist or is no longer kept; see the history"
+                f"revision {revision} does not exist or is no longer kept; run `clusterctl history`"
             )
         return Revision.from_bytes(stored.value)
 
@@ -264,7 +264,7 @@ class SpecRepository:
                     await self.collect()
                 return new.revision
             await _pause(attempt)
-        raise Conflict("the specs changed during every attempt, because of concurrent applies")
+        raise Conflict("every attempt to apply the specs conflicted with a concurrent apply")
 
     async def _state(self) -> _State:
         for attempt in range(_TRIES):

@@ -11,7 +11,7 @@ class SecretUnavailable(Exception):
 
 
 class SecretSource(SecretReference):
-    """The place of a secret, the same on every server. Give exactly one of both."""
+    """The file or environment variable that holds a secret on every server. Set exactly one."""
 
     what: ClassVar[str] = "secret"
     """The word that messages use for this secret."""
@@ -21,13 +21,13 @@ class SecretSource(SecretReference):
         if self.file is None:
             secret = os.environ.get(str(self.env), "")
             if not secret:
-                text = f"environment variable {self.env} with the {self.what} is empty"
+                text = f"environment variable {self.env} should hold the {self.what}, but is empty"
                 raise SecretUnavailable(text)
             return secret
         try:
             secret = self.file.read_text(encoding="utf-8-sig").rstrip("\r\n")
         except (OSError, UnicodeDecodeError) as error:
-            reason = error.strerror if isinstance(error, OSError) else "it is not text"
+            reason = error.strerror if isinstance(error, OSError) else "the file is not text"
             text = f"cannot read the {self.what} file {self.file}: {reason}"
             raise SecretUnavailable(text) from None
         if not secret:

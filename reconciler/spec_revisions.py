@@ -1,4 +1,4 @@
-"""The stored form of a spec revision: records, manifests, digests. No I/O.
+"""Defines how a spec revision is stored: its records, manifests and digests. No I/O.
 
 `repository` writes and reads it.
 """
@@ -18,7 +18,7 @@ _CHUNK_BYTES = 64 * 1024  # small chunks: a small apply rewrites one of them
 
 
 class RepositoryError(Exception):
-    """Base of what this module raises besides `StoreError`."""
+    """The base class of the spec repository's errors, other than `StoreError`."""
 
 
 class Conflict(RepositoryError):
@@ -43,7 +43,7 @@ class Incomplete(RepositoryError):
 
 @dataclass(frozen=True, slots=True)
 class HeadInfo:
-    """The current revision; `mod_revision` is that of the head's key."""
+    """The number of the current spec revision, and the etcd `mod_revision` of its key."""
 
     revision: int
     mod_revision: int
@@ -51,7 +51,7 @@ class HeadInfo:
 
 @dataclass(frozen=True, slots=True)
 class StoredObject:
-    """One object exactly as written, and the files that it names. `source` owns it."""
+    """One spec object as the user wrote it, with the files that it refers to. `source` owns it."""
 
     text: str
     source: str
@@ -211,7 +211,7 @@ def join_manifest(chunks: Iterable[bytes | None]) -> Manifest:
     manifest: Manifest = {}
     for chunk in chunks:
         if chunk is None:
-            raise Incomplete("a chunk of the manifest is missing")
+            raise Incomplete("a part of the revision's object list is missing from the store")
         for ref, entry in json.loads(chunk).items():
             files = tuple(sorted(entry.get("files", {}).items()))
             manifest[ref] = Entry(entry["sha256"], entry["source"], files)

@@ -1,4 +1,4 @@
-"""Tells which kinds, types and fields this installation reads.
+"""Lists the spec kinds, types and fields that this installation supports.
 
 The agent runs this as a program, so that it does not have to import the types that it never uses.
 """

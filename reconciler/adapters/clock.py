@@ -1,4 +1,4 @@
-"""The machine's clock, for the agent and for tests against real processes."""
+"""Provides the real system clock to the agent, and to tests that use real processes."""
 
 import asyncio
 import os

@@ -68,7 +68,7 @@ class Journal:
         self._recover()
 
     def _recover(self) -> None:
-        """Store the last events of the previous boot.
+        """Write the previous boot's last events from the local file to the store.
 
         Storing an event twice creates no duplicate, because each event always has the same key.
         """
@@ -117,7 +117,7 @@ class Journal:
             self._urgent.set()
 
     def unstored(self, for_s: float) -> tuple[EventRecord, ...]:
-        """Return the newest queued events if the store has accepted none for `for_s` seconds."""
+        """Return the newest queued events if store writes have failed for `for_s` seconds."""
         if self._clock.now() - self._waits_since < for_s:
             return ()
         return tuple(self._queue)[-UNSTORED_SHOWN:]

@@ -27,7 +27,7 @@ class RegisteredPower:
         self._devices: dict[str, FenceDevice] = {}
 
     def device(self, level: Mapping[str, Any], guid: str | None = None) -> FenceDevice:
-        """Return the device of a level. Raises `FenceError` for an unknown type or wrong fields."""
+        """Return a level's fence device. Raises `FenceError` if its settings are invalid."""
         key = json.dumps([dict(level), guid], sort_keys=True, default=str)
         if key not in self._devices:
             if len(self._devices) >= _MAX_DEVICES:
@@ -39,7 +39,7 @@ class RegisteredPower:
         return self._devices[key]
 
     def outlets(self, level: Mapping[str, Any]) -> str:
-        """Return an ID of what the level's fence device switches, or "" for an invalid level."""
+        """Return an ID of the outlets that a fence device switches; "" for invalid settings."""
         try:
             with as_fence_error(level.get("type")):
                 return ", ".join(sorted(self._settings(level).outlets()))

@@ -13,33 +13,35 @@ MAX_REQUEST_BYTES = 1_500_000  # etcd's --max-request-bytes is 1.5 MiB, framing 
 
 
 def check_transaction(transaction: Transaction) -> None:
-    """Raise `ValueError` for a transaction that etcd would refuse or that could not be repeated."""
+    """Raise `ValueError` if etcd would refuse a transaction, or if retrying it would be unsafe."""
     operations = transaction.operations
     # If a compare fails, the same request reads all compared keys and the guard.
     read = {compare.key for compare in transaction.compares} | {transaction.guard or ""} - {""}
     if max(len(operations), len(transaction.compares), len(read)) > MAX_OPERATIONS:
-        raise ValueError(f"more than {MAX_OPERATIONS} operations or compares in one transaction")
+        raise ValueError(f"the transaction has more than {MAX_OPERATIONS} operations or compares")
     puts = [operation for operation in operations if isinstance(operation, Put)]
     size = sum(len(put.key.encode()) + len(put.value) + 64 for put in puts)
     if size > MAX_REQUEST_BYTES:
-        raise ValueError(f"transaction of {size} bytes; the store takes {MAX_REQUEST_BYTES}")
+        raise ValueError(f"the transaction has {size} bytes; the limit is {MAX_REQUEST_BYTES}")
     written = {put.key for put in puts}
     if len(written) != len(puts):
-        raise ValueError("one transaction puts a key twice")
+        raise ValueError("the transaction writes the same key twice")
     deletes = [operation for operation in operations if isinstance(operation, Delete)]
     for delete in deletes:
         if any(covers(delete, key) for key in written):
-            raise ValueError(f"one transaction both puts and deletes under {delete.key}")
+            raise ValueError(f"the transaction both writes and deletes keys under {delete.key}")
     if transaction.guard is not None:
         _check_guard(transaction, written | {d.key for d in deletes if not d.prefix})
 
 
 def _check_guard(transaction: Transaction, written: set[str]) -> None:
     if guard_value(transaction) is None:
-        raise ValueError(f"the guard {transaction.guard} is not put by its transaction")
+        raise ValueError(f"the transaction does not write its guard key {transaction.guard}")
     # Otherwise a late second attempt could pass its compares again, and overwrite a newer value.
     if not any(compare.key in written for compare in transaction.compares):
-        raise ValueError(f"guard {transaction.guard}: no compared key is written, so it can repeat")
+        raise ValueError(
+            f"transaction {transaction.guard} writes no compared key, so it could apply twice"
+        )
 
 
 def guard_value(transaction: Transaction) -> bytes | None:

@@ -46,7 +46,7 @@ class ArchiveError(Exception):
 
 
 class Overtaken(ArchiveError):
-    """Nothing was published, because the version list or the group's owner has changed."""
+    """Raised when a concurrent change of the version list or the group's owner prevents a write."""
 
 
 class DamagedHead(ArchiveError):
@@ -210,7 +210,7 @@ class ConfigArchive:
         """
         text = new.model_dump_json(exclude_defaults=True).encode()
         if len(text) > FILE_BYTES:
-            raise ArchiveError("the names and extended attributes take more than 1MiB")
+            raise ArchiveError("the file names and extended attributes exceed 1MiB")
         guards, stored, name = await self._ownership(who), await self.stored(), digest_of(text)
         needed, contents = new.digests | {name}, {**contents, name: text}
         puts = await asyncio.to_thread(
@@ -249,11 +249,11 @@ class ConfigArchive:
         return version
 
     async def confirm(self, who: Publisher) -> None:
-        """Record that the owner has written the chosen version to its files."""
+        """Record that the group's owner has restored the version that an operator chose."""
         await self._commit(await self._ownership(who), (), pending=False)
 
     async def forget(self, *only_if: Unchanged) -> None:
-        """Delete all versions."""
+        """Delete all stored versions of the resource's files."""
         everything = (Delete(self._key), self._no_plain_blobs, self._no_encrypted_blobs)
         await self._store.commit(Transaction(only_if, everything), timeout_s=CALL_S)
 
@@ -322,13 +322,13 @@ class ConfigArchive:
         raise self._overtaken()
 
     async def _resume(self, run: str) -> None:
-        """Reload the head. Raises `Overtaken` if more than its list of versions has changed."""
+        """Reload the archive's index. Raises `Overtaken` if more than the version list changed."""
         await self.refresh()
         if not self._revision or self.head.converter != run:
             raise self._overtaken()
 
     def _overtaken(self) -> Overtaken:
-        return Overtaken(f"somebody else changed {self._resource} at the same time")
+        return Overtaken(f"the stored files of {self._resource} were changed concurrently")
 
     async def _delete_other_blobs(self, run: str) -> None:
         """Delete the encrypted blobs that do not use the archive's current key."""
@@ -391,7 +391,7 @@ class ConfigArchive:
         )
         is_owner = owned is not None and (owned.owner, owned.epoch) == (who.server, who.epoch)
         if not is_owner or (released is not None and released.epoch >= who.epoch):
-            raise ArchiveError(f"epoch {who.epoch} of group {who.group} is over")
+            raise ArchiveError(f"this server no longer owns group {who.group} at epoch {who.epoch}")
         return (Unchanged(group, owned_at), Unchanged(release, released_at))
 
     async def _commit(

@@ -31,5 +31,5 @@ def reindent(value: str, indent: str, newline: str) -> str:
 
 def side_effect(key: str) -> UnsupportedContent:
     return UnsupportedContent(
-        f"{key} cannot be set without changing something else; edit it there by hand"
+        f"{key} cannot be set without changing other settings; edit the file by hand"
     )

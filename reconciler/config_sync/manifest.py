@@ -34,7 +34,7 @@ class Times(NamedTuple):
 
 
 class Selection(BaseModel):
-    """What to synchronise: a file, a folder minus `exclude`, or only the `keys` of a file."""
+    """One path to synchronise: a file, a folder minus `exclude`, or only the `keys` of a file."""
 
     model_config = ConfigDict(frozen=True, defer_build=True)
 
@@ -106,7 +106,7 @@ History = Sequence[tuple[Manifest, float]]
 
 
 class Baseline(Manifest):
-    """One server's files as they last matched the store, or as the server first saw them.
+    """The state of a server's files when they last matched the store, or were first scanned.
 
     `matched` maps each digest to the last version known to contain it. `in_use` is true from a
     start of the resource until a clean stop. `is_inherited` means that parts were recorded under
@@ -206,7 +206,7 @@ def skip_emptied(scan: Scan, previous: Manifest) -> Scan:
     Such a folder may be on a disk that is not mounted.
     """
     emptied = {
-        one.path: "it has no files any more; if that is intended, create one, such as .keep"
+        one.path: "the folder is now empty; if that is intended, create one, such as .keep"
         for one in empty_folders(scan)
         if any(entry.digest and one.covers(*entry.where) for entry in previous.entries)
     }
@@ -251,7 +251,7 @@ def skip_paths(scan: Scan, reasons: Mapping[str, str]) -> Scan:
 
 
 def unpublished(scan: Scan) -> list[str]:
-    """Explain each path that the spec selects but that this scan cannot publish."""
+    """Return a message for each path that the spec selects but that cannot be published."""
     found = {entry.where for entry in scan.entries}
     problems = [f"{path} is not published: {why}" for path, why in sorted(scan.skipped.items())]
     problems += [

@@ -111,7 +111,7 @@ def overlay(older: Manifest, newer: Manifest) -> Manifest:
 def next_baseline(
     scan: Scan, version: Manifest, number: int, baseline: Baseline, *, is_owner: bool
 ) -> Baseline:
-    """Return `baseline`, updated with the scanned entries that match `version` or are new."""
+    """Return the last synchronised state, plus scanned entries that match `version` or are new."""
     unread = unread_paths(scan)
     stored = {entry.where: entry for entry in version.entries}
     entries = {one.where: one for one in baseline.entries if is_covered(one, scan.selections)}
@@ -150,7 +150,7 @@ def _changes(scan: Scan, version: Manifest, known: frozenset[str]) -> _Changes:
 
 
 def _as_found(here: Entry | None, wanted: Entry | None) -> str:
-    """Describe the attributes of an entry that a copy of its content does not preserve."""
+    """Describe the file attributes, such as mode and owner, that a saved copy does not keep."""
     if here is None or here.key:
         return f"{here or wanted}: {'set' if here else 'absent'}"
     xattrs = "".join(f" {name}=0x{value}" for name, value in here.xattrs.items())
@@ -191,7 +191,7 @@ def unread_paths(scan: Scan) -> set[str]:
 
 
 def describes(manifest: Manifest, entry: Entry) -> bool:
-    """Return whether the manifest would list the entry if it had existed."""
+    """Return whether the manifest covers this entry's path, whether or not the entry exists."""
     return is_covered(entry, manifest.selections) and not is_within(entry.path, manifest.unknown)
 
 

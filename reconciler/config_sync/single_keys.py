@@ -23,7 +23,7 @@ def read_keys(content: bytes, form: Format, keys: Iterable[str]) -> dict[str, by
     """
     text, keys = _text(content).removeprefix(_BOM), tuple(keys)
     if not text.strip():
-        raise ValueError("it is empty")
+        raise ValueError("the file is empty")
     if keys:
         _require_narrow_encoding(content)
     elif form != "ini":
@@ -55,7 +55,7 @@ def write_keys(content: bytes, form: Format, values: Mapping[str, bytes | None])
 def _require_narrow_encoding(content: bytes) -> None:
     if b"\0" in content:
         raise UnsupportedContent(
-            "it is UTF-16 or binary; save it as UTF-8, or synchronise the whole file"
+            "the file is UTF-16 or binary; save it as UTF-8, or synchronise the whole file"
         )
 
 

@@ -66,7 +66,7 @@ def parse(text: str, form: Format) -> Node:
         roots = _json_roots(text) if form == "json" else _yaml_roots(text)
         roots = [root for root in roots if root.content() != [("plain", "", "", 0)]]
     if len(roots) > 1:
-        raise UnsupportedContent("it has several YAML documents; synchronise the whole file")
+        raise UnsupportedContent("the file has several YAML documents; synchronise the whole file")
     return roots[0] if roots else Node("plain", len(text), len(text))
 
 

@@ -103,7 +103,7 @@ def _reused_anchors(root: Node) -> Counter[str]:
 
 
 def _export(text: str, form: Format, root: Node, key: str, member: _Member) -> str:
-    """Return a document that has only this key."""
+    """Return a YAML or JSON document that contains only this key and its value."""
     if target := member[1].target:
         members = (one for node in root.walk() if node.kind == "mapping" for one in node.members)
         member = next((one for one in members if one[1] is target), member)

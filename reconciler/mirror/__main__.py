@@ -34,7 +34,7 @@ def main() -> int:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         engine = Engine(settings)
     except BlockingIOError:
-        sys.stderr.write("another engine has this mirror\n")
+        sys.stderr.write("another engine is already running for this mirror\n")
         return 3
     except (EngineError, OSError, ValueError) as error:
         sys.stderr.write(f"{error}\n")

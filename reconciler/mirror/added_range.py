@@ -27,7 +27,7 @@ class Scanning(OSError):
     """The scan of the range is still in progress."""
 
     def __init__(self, percent: int) -> None:
-        super().__init__(f"it is checking that the added range is blank ({percent}%)")
+        super().__init__(f"the mirror is checking that the added disk space is blank ({percent}%)")
         self.percent = percent
 
 

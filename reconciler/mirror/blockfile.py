@@ -1,4 +1,4 @@
-"""The port to a file of bytes (data or metadata), and its implementation on a real file.
+"""Defines the interface to a mirror's data or metadata file, and implements it for real files.
 
 `tests.reconciler.mirror.recording` has a second implementation, which forgets what was not flushed.
 """

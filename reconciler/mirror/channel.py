@@ -112,7 +112,7 @@ class Channel:
         try:
             self._greets = not self._stream.shake_hands()
         except OSError as error:
-            self.gone(f"no encrypted connection: {error}")
+            self.gone(f"the TLS handshake failed: {error}")
             return
         if not self._greets:
             self.writable()
@@ -180,7 +180,7 @@ class Channel:
         try:
             self._out.append(part)
         except OSError as error:
-            self._failure = f"the history cannot be written: {error}"
+            self._failure = f"the replication history file cannot be written: {error}"
 
     def _want_out(self) -> None:
         wants = self._out.size > 0 and not self._greets

@@ -65,7 +65,7 @@ class Checking:
         """Mark the chunks that differ as dirty and reconnect, which copies them."""
         metadata = self.primary.disk.metadata
         shift, size = metadata.geometry.block_shift, metadata.header.size
-        self.primary.cut("both sides differ")
+        self.primary.cut("the two sides have different data")
         for offset in self.different:
             metadata.dirty.add(range(offset >> shift, (min(offset + CHUNK, size) - 1 >> shift) + 1))
         try:

@@ -1,4 +1,4 @@
-"""The requests that the agent and `clusterctl` may send to an engine: one function for each `do`.
+"""Handles the requests that the agent and `clusterctl` send to a mirror engine.
 
 status                            return everything, see `full_status`
 prepare {named}                   -> {generation, header, boot}
@@ -195,13 +195,13 @@ def _resync(asked: Asked) -> dict[str, Any]:
     if engine.primary is None or engine.primary.over:
         raise EngineError("this side is not the primary: send the request to the other side")
     if engine.primary.suspended:
-        raise EngineError("this side waits for the store")
+        raise EngineError("writes are suspended until the store answers")
     how = str(asked.request.get("how", "full"))
     if how == "checksum":
         return _verify(asked)
     if how == "full":
         # Rely on nothing: mark all blocks as dirty, so that the peer gets a full copy.
-        engine.primary.cut("a copy of everything was asked for")
+        engine.primary.cut("a full resync was requested")
         engine.disk.metadata.dirty.fill()
         engine.disk.metadata.save_bitmap()
         engine.checking = None  # the full copy makes its result obsolete
@@ -253,7 +253,7 @@ def _accept(asked: Asked) -> dict[str, Any]:
 
 def _isolate(asked: Asked) -> dict[str, Any]:
     if asked.engine.primary is not None:
-        raise EngineError("this side is the primary: isolate the secondary")
+        raise EngineError("only the secondary can be isolated, and this side is the primary")
     asked.engine.isolate(float(asked.request["seconds"]))
     return {}
 
@@ -273,7 +273,7 @@ def _grow(asked: Asked) -> dict[str, Any]:
 
 def _quit(asked: Asked) -> dict[str, Any]:
     if asked.engine.primary is not None and not asked.engine.primary.over:
-        raise EngineError("this side is the primary")
+        raise EngineError("the engine cannot quit while this side is the primary")
     asked.engine.quit = True
     return {}
 

@@ -53,7 +53,7 @@ class Dialing:
         if self.channel is not None:
             self.channel.tick(now)
         if self._connecting is not None and now > self._deadline:
-            self._failed("it does not answer")
+            self._failed("the connection attempt timed out")
         idle = self.channel is None and self._connecting is None
         if idle and now >= self._next_at and self._primary.may_connect:
             self._dial(now)
@@ -167,7 +167,7 @@ class Dialing:
         found = json.loads(bytes(message.payload[4 : 4 + length]))
         told = str(found.get("proof", ""))
         if not proves(self.settings.keys(), told, "target", *self._bound()):
-            raise ProtocolError("it does not know the mirror's key")
+            raise ProtocolError("the other side does not have the mirror's key")
         dirty = zlib.decompress(message.payload[4 + length :])
         channel = self.channel
         if channel is None or not self._primary.may_connect:
@@ -176,7 +176,7 @@ class Dialing:
         header = Header.from_json(found["header"])
         if header.fresh and not (found["blank"] or header.discard or found.get("guards_data")):
             self._drop(
-                "its older engine cannot tell whether its disk holds data; only "
+                "the other side's older engine cannot tell whether its disk holds data; only "
                 "`clusterctl mirror discard` lets it be overwritten"
             )
             return
@@ -191,7 +191,7 @@ class Dialing:
             self._drop(f"{verdict.meeting.value}: {verdict.reason}")
 
     def _bound(self) -> tuple[str, int, str, str]:
-        """Return the values that go into the handshake's proof of identity."""
+        """Return the values that the handshake's authentication code covers."""
         return self.settings.resource, self._primary.epoch, self._their_nonce, self._nonce
 
     def _send(self, op: Op, data: dict[str, object]) -> None:
@@ -228,7 +228,7 @@ class Dialing:
         """
         if self.channel is not None and not self.channel.is_open:
             self.channel = None
-            self._later("closed by this side")
+            self._later("this side closed the connection")
 
     def close(self) -> None:
         if self._connecting is not None:

@@ -179,7 +179,7 @@ class Engine:
         self._tell_changes()
 
     def _seal(self) -> None:
-        """Verify the fingerprint (seal) of an idle disk, or store one if there is none."""
+        """Check an idle disk against its stored fingerprint, or store one if it has none."""
         # A shared disk may belong to another server by now, so it gets no unsolicited write.
         if not self.settings.shared and not self.failure:
             with suppress(OSError):  # a disk that fails is noticed at its next use
@@ -279,17 +279,17 @@ class Engine:
 
     def _why_not_follow(self) -> Refused | None:
         if self.primary is not None:
-            return Refused("it is a primary itself", self.disk.metadata.header.floor)
+            return Refused("both sides are primary", self.disk.metadata.header.floor)
         if self.failure:
             return Refused(self.failure, 0)
         try:
             self._check_seal()
         except OSError as error:
-            return Refused(f"its disk cannot be read: {error}", 0)
+            return Refused(f"the mirror's disk cannot be read: {error}", 0)
         return None
 
     def _disk_failed(self, reason: str) -> None:
-        self.failure = f"its disk failed: {reason}"
+        self.failure = f"the mirror's disk failed: {reason}"
         self.tell("mirror_failed", reason=reason)
 
     def prepare(self, named: str) -> str:
@@ -298,14 +298,14 @@ class Engine:
         Raises `OSError` and `EngineError`.
         """
         if self.primary is not None:
-            raise EngineError("it is already the primary")
+            raise EngineError("this side is already the primary")
         if self.failure:
             raise EngineError(self.failure)
         self.listening.dismiss("this side is being promoted")
         before = self.disk.metadata.header.current
         self._check_seal()
         if self.disk.metadata.header.current != before:
-            raise EngineError("its disk was changed outside the mirror")
+            raise EngineError("another program wrote to the disk, bypassing the mirror")
         self._seal_at = time.monotonic() + SEAL_AFTER_S
         generation = self.new_id()
         prepare(self.disk, named, generation)
@@ -320,13 +320,13 @@ class Engine:
         if self.primary is not None:
             if self.primary.epoch == epoch and not self.primary.over:
                 return
-            raise EngineError(f"it is primary at epoch {self.primary.epoch} already")
+            raise EngineError(f"this side is already primary at epoch {self.primary.epoch}")
         if epoch < header.floor:
             raise EngineError(f"epoch {epoch} is outdated: this side has seen epoch {header.floor}")
         if generation not in header.pending:
-            raise EngineError("this generation was not prepared here")
+            raise EngineError("this side was not prepared for this data generation")
         if header.isolated or not header.consistent:
-            raise EngineError("this side has since become the target of a copy, or was isolated")
+            raise EngineError("this side cannot be promoted: it is isolated or being resynced")
         self.listening.dismiss("this side is the primary")
         primary = Primary(
             self.disk,
@@ -379,7 +379,7 @@ class Engine:
             try:
                 self.disk.metadata = Metadata.open(self.disk.metadata_file)
             except (MetadataDamaged, OSError) as error:
-                self._disk_failed(f"its metadata cannot be read: {error}")
+                self._disk_failed(f"the mirror's metadata cannot be read: {error}")
         handed_over = primary is not None and primary.handed_over
         self.tell("mirror_stopped", clean=clean, handed_over=handed_over)
         answer({"ok": True, "clean": clean, "handed_over": handed_over})
@@ -417,10 +417,10 @@ class Engine:
             # A side that is current may be promoted, so it must be as large as the disk has ever
             # been.
             if primary.over or primary.suspended:
-                raise EngineError(primary.over or "this side waits for the store")
+                raise EngineError(primary.over or "writes are suspended until the store answers")
             theirs = self.dialing.peer_size if self.dialing is not None else 0
             if primary.link is not None and theirs < size:
-                raise EngineError(f"the other side has {theirs} bytes, it must grow first")
+                raise EngineError(f"the other side has {theirs} bytes and must be enlarged first")
         if size > old:
             self._check_seal()
         if not grow(self.disk, size):
@@ -430,7 +430,7 @@ class Engine:
         if self.front is not None:
             self.front.resize(size)
         if self.dialing is not None:
-            self.dialing.cut("the size has changed")
+            self.dialing.cut("the mirror was resized")
 
     def _differs(self, offset: int) -> None:
         if self.checking is not None:

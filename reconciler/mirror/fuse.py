@@ -152,7 +152,7 @@ class FuseFile:
         return struct.pack("<QIIQQQQQQIIIIIIIIII", *attributes, 4096, 0)
 
     def reply(self, token: int, error: int = 0) -> None:
-        """Answer a write or a flush."""
+        """Send the kernel the result of a FUSE write or flush request."""
         length = self._lengths.pop(token, None)
         if error or length is None or not self.is_open:
             self._answer(token, error=error)

@@ -10,7 +10,7 @@ KEPT = 16
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """The fields of one side.
+    """The persistent state of one mirror side.
 
     current         id of the generation of data that this side holds
     pending         generations that this side asked to begin: the record may name one of them
@@ -82,7 +82,7 @@ class Header:
         try:
             return cls(**kept)
         except TypeError as error:
-            raise ValueError(f"no header of a mirror: {error}") from None
+            raise ValueError(f"the mirror's metadata header is invalid: {error}") from None
 
     @classmethod
     def from_bytes(cls, data: bytes) -> Self:

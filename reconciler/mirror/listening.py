@@ -69,14 +69,14 @@ class IncomingPeer:
         elif message.op is Op.PROVE:
             self._prove(message)
         elif message.op is not Op.PING:
-            raise ProtocolError(f"{message.op.name} before the handshake")
+            raise ProtocolError(f"a {message.op.name} message arrived before the handshake")
 
     def _hello(self, message: Message) -> None:
         found = message.json()
         if found.get("version") != VERSION:
-            raise ProtocolError(f"version {found.get('version')}, this side speaks {VERSION}")
+            raise ProtocolError(f"expected protocol version {VERSION}, got {found.get('version')}")
         if found.get("resource") != self._owner.settings.resource:
-            raise ProtocolError(f"it mirrors {found.get('resource')}")
+            raise ProtocolError(f"the other side replicates {found.get('resource')}")
         self._server, self._epoch = str(found["server"]), int(found["epoch"])
         self._their_nonce, self._size = str(found["nonce"]), int(found.get("size", 0))
         self.checks_growth = bool(found.get("checks_growth"))
@@ -87,7 +87,7 @@ class IncomingPeer:
         keys, found = settings.keys(), str(message.json().get("proof", ""))
         bound = (settings.resource, self._epoch, self._nonce, self._their_nonce)
         if not self._their_nonce or not proves(keys, found, "source", *bound):
-            raise ProtocolError("it does not know the mirror's key")
+            raise ProtocolError("the other side does not have the mirror's key")
         session = self._owner.admit(self, self._epoch, self._server, self._size)
         if isinstance(session, Refused):
             refusal = {
@@ -237,14 +237,14 @@ class Listening:
         except Scanning as scan:
             return Refused(f"{self.settings.server} must grow: {scan}", 0)
         except OSError as error:
-            reason = f"this side cannot have {size} bytes like the primary: {error}"
+            reason = f"this side cannot grow to the primary's {size} bytes: {error}"
             return Refused(reason, self.disk.metadata.header.floor)
         if self.current is not None:
             if self.current.session is not None and epoch < self.current.session.epoch:
                 return Refused(
                     "a primary with a newer epoch is connected", self.current.session.epoch
                 )
-            self.dismiss("replaced by a newer connection")
+            self.dismiss("a newer connection replaced this one")
         self.current = peer
         return session
 
@@ -279,7 +279,7 @@ class Listening:
                 scan.advance(self.disk.data, MIB if scan.offset else SCAN_BYTES)
                 found = scan.found
         except OSError as error:
-            return Refused(f"its disk cannot be read: {error}", 0)
+            return Refused(f"the secondary's disk cannot be read: {error}", 0)
         finally:
             self.keep_alive.end()
         self._is_scanning = not found and not scan.is_blank

@@ -58,7 +58,7 @@ class Geometry:
         return (_LOG_FIRST + self.log_pages + self.bitmap_pages(size)) * 2 * SLOT
 
     def span(self, offset: int, length: int) -> range:
-        """Return the blocks that a write touches."""
+        """Return the range of bitmap blocks that a write covers."""
         return range(offset >> self.block_shift, ((offset + length - 1) >> self.block_shift) + 1)
 
 
@@ -244,7 +244,7 @@ class Metadata:
         """
         geometry = self.geometry
         if geometry.extents(size) > geometry.log_pages * BITS:
-            raise OSError(f"a mirror cannot have {size} bytes")
+            raise OSError(f"a mirror size of {size} bytes is not supported")
         if self._file.size < geometry.file_size(size):
             self._file.resize(geometry.file_size(size))
         self.save_bitmap()

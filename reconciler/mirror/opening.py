@@ -52,15 +52,15 @@ def open_disk(settings: Settings) -> Disk:
         raise DiskUnusable(f"{error.filename or settings.data}: {error.strerror}") from None
     if settings.shared and (needed > SHARED_METADATA or data.size < settings.size):
         raise DiskUnusable(
-            f"{settings.data} has {data.size} bytes behind {SHARED_METADATA} for the mirror "
-            f"itself, {settings.size} are needed"
+            f"{settings.data} has {data.size} bytes after {SHARED_METADATA} bytes of "
+            f"metadata, but {settings.size} are needed"
         )
     metadata = _metadata(settings, file)
     if metadata.header.resource != settings.resource:
         raise DiskUnusable(f"{settings.metadata} belongs to mirror {metadata.header.resource}")
     if data.size < metadata.header.size:
         raise DiskUnusable(
-            f"{settings.data} has {data.size} bytes, its mirror {metadata.header.size}"
+            f"{settings.data} has {data.size} bytes, but the mirror needs {metadata.header.size}"
         )
     reserve_metadata(settings)
     added = AddedRange(settings.data, SHARED_METADATA if settings.shared else 0, settings.directory)
@@ -106,7 +106,7 @@ def _claim(path: str) -> None:
             if error.errno != errno.EBUSY:
                 raise
         time.sleep(CLAIM_BACKOFF_S)
-    raise DiskUnusable(f"{path} is in use on this server by something else")
+    raise DiskUnusable(f"{path} is in use by another program on this server")
 
 
 def is_made(path: str) -> bool:
@@ -117,7 +117,7 @@ def is_made(path: str) -> bool:
 def _refuse_missing_devices(settings: Settings) -> None:
     for path in (settings.data, settings.metadata):
         if not is_made(path) and not os.path.exists(path):
-            raise DiskUnusable(f"{path} is not there")
+            raise DiskUnusable(f"{path} does not exist")
 
 
 def _refuse_foreign_file(path: str) -> None:
@@ -143,11 +143,13 @@ def _refuse_lost_data(settings: Settings, file: OsBlockFile) -> None:
         found = os.stat(settings.data)
     except FileNotFoundError:
         raise DiskUnusable(
-            f"{settings.data} is not there, but its mirror was built: bring its disk back, or "
-            f"remove {settings.metadata}, and everything is copied from the other side"
+            f"{settings.data} is missing, but its mirror has metadata: restore the disk, or "
+            f"remove {settings.metadata} to copy everything from the other side"
         ) from None
     if not stat.S_ISBLK(found.st_mode) and found.st_size < built:
-        raise DiskUnusable(f"{settings.data} has {found.st_size} bytes, its mirror {built}")
+        raise DiskUnusable(
+            f"{settings.data} has {found.st_size} bytes, but the mirror needs {built}"
+        )
 
 
 def _has_traces(file: OsBlockFile) -> bool:

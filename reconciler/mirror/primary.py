@@ -43,7 +43,7 @@ class PendingRequests:
         self._held: deque[tuple[int, int, bytes | None]] = deque()
 
     def __len__(self) -> int:
-        """Return how many requests wait for the peer."""
+        """Return the number of I/O requests that are waiting for the peer's acknowledgement."""
         return len(self._waiting)
 
     def wait(self, seq: int, token: int) -> None:
@@ -200,7 +200,7 @@ class Primary:
         else:
             self._front.reply(token)
         if self.asynchronous and link.backlog > self.queue_limit:
-            self.cut("the queue of writes is full")
+            self.cut("the replication queue is full")
         elif self._unflushed.open_count > UNFLUSHED_LIMIT:
             self._flush_both()
 
@@ -296,7 +296,7 @@ class Primary:
         return verdict
 
     def pump(self) -> None:
-        """Continue the background copy to the peer, as far as the limits currently allow.
+        """Send more blocks of the background resync to the peer, within the rate and queue limits.
 
         Call this after an acknowledgement, when the link has room again, and periodically.
         """

@@ -15,7 +15,7 @@ from reconciler.mirror.pages import SLOT
 
 
 def look(path: Path | str) -> tuple[Header, int]:
-    """Return the header, and how many bytes the other side may lack.
+    """Return an idle mirror's header, and the number of bytes that its peer may be missing.
 
     The read bypasses this server's caches, because another server may have written since. Raises
     `OSError`, and `MetadataDamaged` if the disk holds no mirror.

@@ -28,7 +28,7 @@ class Secondary:
     def __init__(self, disk: Disk, epoch: int, server: str, size: int = 0) -> None:
         header = disk.metadata.header
         if epoch < header.floor:
-            raise Refused(f"epoch {epoch} is over", header.floor)
+            raise Refused(f"the primary's epoch {epoch} is outdated", header.floor)
         if header.isolated:
             raise Refused("this side is isolated", header.floor)
         self.disk, self.epoch, self.server = disk, epoch, server
@@ -61,7 +61,7 @@ class Secondary:
             self.disk.data.flush()
             self.disk.metadata.save(clean=True, boot="")
         else:
-            raise ProtocolError(f"{op.name} is not expected here")
+            raise ProtocolError(f"the secondary received an unexpected {op.name} message")
         return True
 
     def differs(self, message: Message) -> bool:
@@ -96,11 +96,11 @@ class Secondary:
         """Write the data of a WRITE or COPY message to the local disk."""
         header = self.disk.metadata.header
         if not self.begun or header.clean:
-            raise ProtocolError("a write arrived before the session began")
+            raise ProtocolError("a write arrived before the replication session began")
         if message.op is Op.COPY and header.consistent:
-            raise ProtocolError("a copy onto a side that counts as consistent")
+            raise ProtocolError("resync data arrived although this side is marked as consistent")
         if message.offset + len(message.payload) > header.size:
-            raise ProtocolError("a write beyond the end of the disk")
+            raise ProtocolError("a write extends beyond the end of the disk")
         self.disk.last_writes.append(message.offset)
         self.disk.data.write(message.offset, message.payload)
 

@@ -14,7 +14,7 @@ _USUAL_TIMEOUT_S = 2.0
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """The fields of the settings file.
+    """The settings of one mirror engine.
 
     `data` and `metadata` are files or devices. With `shared` both are one disk that several servers
     see, whose first `SHARED_METADATA` bytes are the metadata. `directory` holds the exported file
@@ -72,7 +72,7 @@ class Settings:
 
     @classmethod
     def load(cls, path: Path) -> Self:
-        """Read the file. Raises `OSError` and `ValueError`."""
+        """Read a mirror engine's settings from a JSON file. Raises `OSError` and `ValueError`."""
         found = json.loads(path.read_text())
         for name in ("listen", "peers"):
             found[name] = tuple(found[name])

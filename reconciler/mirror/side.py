@@ -1,4 +1,4 @@
-"""What the primary and secondary roles share: a side's two files, and the engine's ports."""
+"""Defines the disk and the interfaces that both the primary and the secondary role use."""
 
 from collections import deque
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ from reconciler.mirror.metadata import Metadata
 
 
 class Stage(StrEnum):
-    """The replication stage of a primary; see `primary`."""
+    """The state of a primary's replication to its peer; the module `primary` describes each."""
 
     ALONE = "alone"
     JOINING = "joining"
@@ -52,7 +52,7 @@ class RecordKeeper(Protocol):
         ...
 
     def ask_both(self, generation: str, number: int) -> None:
-        """Ask to record the peer as up to date too, now that it has all data of `generation`."""
+        """Ask the agent to record in the store that the peer has all data of `generation` too."""
         ...
 
 

@@ -1,4 +1,4 @@
-"""Where file systems, partition tables, RAID, LVM and encryption keep their signatures."""
+"""Lists where file systems, partition tables, RAID, LVM and encryption keep their signatures."""
 
 from collections.abc import Iterator
 

@@ -23,7 +23,7 @@ VERSION = 1
 
 
 class Op(IntEnum):
-    """Kinds of messages."""
+    """The message types of the replication protocol."""
 
     HELLO = 1
     CHALLENGE = 2
@@ -49,7 +49,7 @@ class ProtocolError(Exception):
 
 
 class Link(Protocol):
-    """The stream to the other side.
+    """The interface for sending messages to the other side of a mirror.
 
     `send` never blocks and never raises: a broken stream is reported to its owner later. The
     payload may be reused as soon as `send` returns.
@@ -73,7 +73,7 @@ class Link(Protocol):
 
 @dataclass(slots=True)
 class Message:
-    """One message. `payload` is valid until the next message is read."""
+    """One replication message. `payload` is valid until the next message is read."""
 
     op: Op
     payload: memoryview
@@ -87,7 +87,7 @@ class Message:
         except ValueError as error:
             raise ProtocolError(f"not JSON: {error}") from None
         if not isinstance(found, dict):
-            raise ProtocolError("not an object")
+            raise ProtocolError("the payload is not a JSON object")
         return found
 
 
@@ -107,7 +107,7 @@ _ENOUGH = 0.9
 
 
 def compressed(op: Op, payload: bytes | memoryview) -> tuple[Op, bytes | memoryview]:
-    """Compress a WRITE or COPY if that makes it clearly smaller."""
+    """Compress a WRITE or COPY message if that makes it clearly smaller."""
     if len(payload) < _PACK_FROM:
         return op, payload
     smaller = zlib.compress(payload, 1)
@@ -120,9 +120,9 @@ def decompressed(message: Message) -> Message:
     try:
         payload = stream.decompress(message.payload, LIMIT)
     except zlib.error as error:
-        raise ProtocolError(f"not compressed data: {error}") from None
+        raise ProtocolError(f"the payload cannot be decompressed: {error}") from None
     if not stream.eof:
-        raise ProtocolError("compressed data that is cut off, or too long")
+        raise ProtocolError("the compressed payload is truncated or too long")
     return Message(_UNPACKED[message.op], memoryview(payload), message.offset, message.seq)
 
 
@@ -179,7 +179,7 @@ class Inbox:
                 return
             op, length, offset, seq = HEAD.unpack_from(self._buffer, self._begin)
             if length > LIMIT or op not in _OPS:
-                raise ProtocolError(f"op {op} with {length} bytes")
+                raise ProtocolError(f"the message header is invalid: type {op}, length {length}")
             if length > _LARGE:
                 self._begin = begin
                 self._head = op, length, offset, seq

@@ -47,7 +47,7 @@ class Canary:
             self.close()
 
     def start(self) -> bool:
-        """Start the canary if it is wanted and does not run.
+        """Start the canary process if it is enabled and not running.
 
         Return False if that fails: then it counts as silent.
         """

@@ -106,7 +106,7 @@ def step(state: DeadManState, situation: Situation) -> tuple[DeadManState, Scope
 
 
 def must_fence_itself(situation: Situation) -> bool:
-    """Return whether other servers may soon assume, on a timeout, that this one has stopped."""
+    """Return whether this server must fence itself, as others will soon assume that it has."""
     if situation.acknowledged_at is None or situation.now < situation.held_until:
         return False
     return situation.now - max(situation.proven_at, situation.acknowledged_at) > situation.deadline

@@ -1,4 +1,4 @@
-"""The layout of a heartbeat disk, byte by byte. Pure.
+"""Defines the on-disk format of a heartbeat disk. Pure.
 
 The heartbeat daemon, the fence type `poison-pill` and the command that prepares a disk use it.
 
@@ -59,7 +59,7 @@ def pack(datagrams: Sequence[bytes]) -> bytes:
         parts += [_COUNT.pack(len(datagram)), datagram]
     content = b"".join(parts)
     if len(content) > SLOT:
-        raise ValueError(f"{len(datagrams)} heartbeats do not fit into a slot")
+        raise ValueError(f"{len(datagrams)} heartbeats do not fit into one slot of the disk")
     return content.ljust(SLOT, b"\0")
 
 
@@ -94,7 +94,7 @@ def write_note(content: Mapping[str, Any]) -> bytes:
     text = json.dumps(content, separators=(",", ":"), sort_keys=True).encode()
     block = hashlib.sha256(text).digest() + _COUNT.pack(len(text)) + text
     if len(block) > BLOCK:
-        raise ValueError("the note does not fit into a block")
+        raise ValueError("the poison-pill mailbox record does not fit into one disk block")
     return block.ljust(BLOCK, b"\0")
 
 

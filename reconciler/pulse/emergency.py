@@ -51,7 +51,7 @@ def check_entry(entry: Mapping[str, Any]) -> None:
         or not known
         or any(not isinstance(entry.get(name), kind) for name, kind in fields)
     ):
-        raise ValueError(f"not an entry of the kill list: {dict(entry)}")
+        raise ValueError(f"the kill list has an invalid entry: {dict(entry)}")
 
 
 def end_all(entries: Sequence[Mapping[str, Any]]) -> list[Outcome]:

@@ -39,7 +39,7 @@ class Feeding:
             self._watchdog.feed(now)
 
     def _nothing_is_left(self, now: float) -> bool:
-        """Return whether the watchdog may be fed.
+        """Return whether the watchdog may be fed, because no workload runs that should be dead.
 
         This also passes the watchdog's timeout to the poison-pill mailboxes. If a mailbox holds a
         pill, it kills all workloads.
@@ -102,14 +102,14 @@ class Feeding:
                 continue
             self._promise(name, mailbox, math.ceil(timeout), now)
             if 0 < mailbox.promised_s < timeout:
-                raise ValueError("the poison-pill mailbox has not recorded the longer timeout yet")
+                raise ValueError("the longer watchdog timeout is not on the poison-pill disk yet")
 
     def let_go(self) -> None:
         """Disarm the watchdog on a graceful exit, but only if nothing is left running."""
         if not self._watchdog.is_held or self._dead_man.is_armed:
             return
         if not self._paths.retract(_RETRACT_S):
-            self._log("watchdog_left_armed", reason="a poison-pill mailbox still relies on it")
+            self._log("watchdog_left_armed", reason="poison-pill fencing still needs the watchdog")
             return
         self._dead_man.take_back(tuple(self._dead_man.promises))
         self._log("watchdog_disarmed", refused=self._watchdog.disarm())

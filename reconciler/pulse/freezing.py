@@ -72,7 +72,7 @@ class Frozen:
 
 
 class Hands:
-    """The functions that act on the system. The simulator replaces them."""
+    """The system operations that freezing needs. The simulator replaces them."""
 
     freeze = staticmethod(freezer.freeze)
     thaw = staticmethod(freezer.thaw)
@@ -120,7 +120,7 @@ class Freezing:
         return {"asks": self.asks, "frozen": sorted(self._groups), "thawed": self._thawed}
 
     def is_at_rest(self, entries: Sequence[Entry], *, storeless: bool) -> bool:
-        """Return whether `watch` would change nothing while there is contact with a majority."""
+        """Return whether no group needs freezing or thawing as long as a majority is reachable."""
         is_same = self._contact.since is not None and self._contact.storeless == storeless
         is_busy = self._groups or self._over or self.asks
         return is_same and not is_busy and (self._has_looked or not entries)

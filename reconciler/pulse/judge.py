@@ -1,4 +1,4 @@
-"""Decides which servers are heard, suspect or silent.
+"""Decides from heartbeats which servers are alive, suspect (late) or silent (timed out).
 
 This module uses no clock and no socket; `process` passes it times and heartbeats.
 
@@ -63,7 +63,7 @@ class Settings:
 
 @dataclass(slots=True)
 class Peer:
-    """What is known about one peer. `since` is when we began to expect heartbeats from it."""
+    """The heartbeat state of one peer. `since` is when we began to expect heartbeats from it."""
 
     since: float
     heard: dict[str, float | None]
@@ -90,7 +90,7 @@ class Peer:
 
     @property
     def is_known(self) -> bool:
-        """Whether the peer's start id is verified, and none of its heartbeats is outstanding."""
+        """Whether the peer's daemon instance is verified, and none of its heartbeats is overdue."""
         is_proven = self.start is not None and self.start == self.claimed_start
         return is_proven and not self.suspect and self.answer_due is None
 
@@ -171,7 +171,7 @@ class Judge:
     # -- arrivals -------------------------------------------------------------------------------
 
     def hear_again(self, content: Heartbeat, sequence: int, path: str, at: float) -> Heard:
-        """Process a heartbeat from `KeyRing.read` like `hear`, with a fast path for repeats."""
+        """Process a heartbeat like `hear`, but faster if only its sequence number has changed."""
         peer = self.peers.get(content.sender)
         if peer and peer.usual.get(path) is content and sequence > peer.sequence[path]:
             peer.sequence[path] = sequence
@@ -255,7 +255,7 @@ class Judge:
     # -- our own lateness -----------------------------------------------------------------------
 
     def woke(self, now: float, due: float) -> None:
-        """Record that a tick was due at `due` and ran at `now`.
+        """Record that a timer tick was due at `due` and ran at `now`.
 
         A delay of more than one interval counts as a pause of this process.
         """
@@ -329,7 +329,7 @@ class Judge:
             self._due = min([(heard[path] or 0.0) + late for heard, path, late in self._in_time])
 
     def next_due(self) -> float:
-        """Return when a peer may become suspect or silent if nothing is heard until then."""
+        """Return the next time at which a peer becomes suspect or silent without a heartbeat."""
         return self._due
 
     @property
@@ -373,7 +373,7 @@ class Judge:
         ]
 
     def despite_pauses(self, now: float) -> tuple[bool | None, bool | None]:
-        """Return `hears_majority` and `is_linked`, even while this process stalls repeatedly.
+        """Return whether a majority is heard, and whether it hears us, even during repeated stalls.
 
         A stalling process suspects no peer, but must still detect that it is isolated. It uses the
         kernel's arrival times for that. The second value is never True during such stalls.

@@ -29,7 +29,7 @@ class AlreadyRunning(Exception):
 
 
 class Connection:
-    """One connected agent."""
+    """One agent's connection to the heartbeat daemon."""
 
     def __init__(self, sock: socket.socket) -> None:
         self.sock = sock

@@ -1,4 +1,4 @@
-"""The poison-pill mailbox of one server on a heartbeat disk. `disk_path` serves it in its thread.
+"""This server's mailbox for poison pills on a shared disk. `disk_path` serves it in its thread.
 
 Fencing by poison pill relies on a *promise* that this server writes to the disk for its current
 boot. The server promises that its watchdog has a timeout of at most W. It also promises to feed the

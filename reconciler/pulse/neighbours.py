@@ -1,4 +1,4 @@
-"""Chooses with whom to exchange heartbeats in a cluster with `heartbeatNeighbours`.
+"""Chooses the peers that this server exchanges heartbeats with, under `heartbeatNeighbours`.
 
 This module does no I/O. `process` calls `Neighbours.follow` after each evaluation of the peers. The
 servers form a ring. While nothing changes, each server watches its nearest live servers on both

@@ -217,7 +217,7 @@ def _sorted(names: frozenset[str]) -> list[str]:
 
 @lru_cache(maxsize=64)
 def _names(listed: tuple[Any, ...]) -> frozenset[str]:
-    """Return server names as a set. Equal lists share one cached set."""
+    """Convert a list of server names to a set. Equal lists share one cached set."""
     return frozenset(map(_text, listed))
 
 

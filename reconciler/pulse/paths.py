@@ -1,4 +1,4 @@
-"""All heartbeat paths of one heartbeat daemon: opens and closes them as configured.
+"""Opens and closes the daemon's heartbeat paths (networks, disks, serial lines) as configured.
 
 `process` uses it.
 """
@@ -54,7 +54,7 @@ class Paths:
         for name, settings in wanted.items():
             if name in self._leaving:
                 problems[name] = (
-                    "its poison-pill mailbox has not withdrawn the previous settings yet"
+                    "the previous poison-pill settings have not been removed from this disk yet"
                 )
                 continue
             if name not in self._open:
@@ -116,13 +116,13 @@ class Paths:
             yield path
 
     def mailboxes(self) -> Iterator[tuple[str, Mailbox]]:
-        """Yield the mailboxes by path, including those of disks that are being closed."""
+        """Yield each disk's poison-pill mailbox, including those of disks that are being closed."""
         for name, path in (*self._leaving.items(), *self._open.items()):
             if isinstance(path, DiskPath) and path.mailbox is not None:
                 yield name, path.mailbox
 
     def taken_back(self) -> list[str]:
-        """Return the disks from which the watchdog timeout was withdrawn since the last call."""
+        """Return the poison-pill disks on which our watchdog timeout has just been erased."""
         names, self._taken_back = self._taken_back, []
         return names
 

@@ -187,7 +187,7 @@ class Pulse:
         return due if self._summary.calm else min(due, self._view_at, self._upkeep_at)
 
     def _sum_up(self, now: float) -> None:
-        """Bring the summary and the choice of neighbours up to date."""
+        """Recompute the summary of the peers' states, and reselect the heartbeat neighbours."""
         judge, configuration = self._judge, self._configuration
         if judge is None or configuration is None:
             return

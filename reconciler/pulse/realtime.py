@@ -26,7 +26,9 @@ def harden() -> tuple[bool, bool, list[str]]:
         _schedule(os.SCHED_RR, PRIORITY)
         realtime = True
     except OSError as error:
-        warnings.append(f"no real-time scheduling ({error.strerror}): use profile no-realtime")
+        warnings.append(
+            f"real-time priority was refused ({error.strerror}): use profile no-realtime"
+        )
     if os.geteuid() == 0 or resource.getrlimit(resource.RLIMIT_MEMLOCK)[0] < 0:
         locked = ctypes.CDLL(None).mlockall(_MCL_CURRENT_FUTURE) == 0
     if not locked:

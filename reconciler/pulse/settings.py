@@ -10,7 +10,7 @@ from reconciler.pulse.packet import KeyRing
 
 @dataclass(frozen=True, slots=True)
 class PathSettings:
-    """One network: the (`address`, `port`) to bind to, and the (address, port) of each peer."""
+    """The heartbeat settings of one network: the local address and port, and those of each peer."""
 
     address: str
     port: int
@@ -131,7 +131,7 @@ def parse(message: Mapping[str, Any]) -> Configuration:
     except (KeyError, TypeError, AttributeError) as error:
         raise ValueError(f"configure: missing or malformed field {error}") from None
     if not 0.001 <= configuration.interval <= 60 or not 2 <= configuration.misses <= 1000:
-        raise ValueError("configure: interval must be 1 ms to 60 s and misses at least 2")
+        raise ValueError("configure: `interval` must be 1 ms to 60 s, and `misses` at least 2")
     if configuration.confirm_within < 0:
         raise ValueError("configure: confirm_within must not be negative")
     if configuration.neighbours < 0:
@@ -139,7 +139,7 @@ def parse(message: Mapping[str, Any]) -> Configuration:
     if configuration.dead_man <= 0:
         raise ValueError("configure: dead_man must be positive")
     if any(configuration.server in path.peers for path in configuration.paths.values()):
-        raise ValueError("configure: a server is not its own peer")
+        raise ValueError("configure: a server must not be listed as its own peer")
     configuration.key_ring()  # refuses short or missing keys
     return configuration
 

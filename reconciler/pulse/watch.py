@@ -84,7 +84,7 @@ class DeadMan:
         has no name.
         """
         if not hold:
-            raise ValueError("stretch: the hold has no name")
+            raise ValueError("the `stretch` message does not name its `agent hold`")
         until = min(until, now + deadman.MAX_HOLD_S)
         if hold == self._stretch:
             until = min(until, self._stretched_until)
@@ -92,7 +92,7 @@ class DeadMan:
         self._save(now)
 
     def hold(self, wanted: bool, now: float) -> None:
-        """Record whether a workload that needs the store may be running without a kill list entry.
+        """Record whether a workload that must stop on store loss may be missing from the kill list.
 
         While this is set, the watchdog is no longer fed once a lease renewal is overdue.
         """
@@ -117,7 +117,7 @@ class DeadMan:
         return self.self_fencing and now - self._proven_at > deadline / 2
 
     def acknowledge(self, at: float | None, now: float) -> None:
-        """Record when a majority last acknowledged this server; see `witnesses`."""
+        """Record when a majority of the servers last confirmed that they hear this one."""
         if at is None or at <= self._acknowledged_at:
             return
         self._acknowledged_at = min(at, now)
@@ -151,7 +151,7 @@ class DeadMan:
         self._save(now)
 
     def prove(self, sent_at: float, now: float) -> None:
-        """Record that the store confirmed a renewal of the session that was sent at `sent_at`."""
+        """Record that the store confirmed a lease renewal that was sent at `sent_at`."""
         self._proven_at = min(max(self._proven_at, sent_at), now)
         if now - self._saved_at >= _SAVE_EVERY_S:
             self._save(now)
@@ -233,7 +233,7 @@ class DeadMan:
         return not self._due or all(self._seen_ended(entry) for entry in self._due)
 
     def is_stretched(self, now: float) -> bool:
-        """Return whether an `agent hold` is in force."""
+        """Return whether `clusterctl agent hold` currently allows the agent to be down."""
         return now < self._stretched_until
 
     @property

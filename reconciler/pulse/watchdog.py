@@ -41,7 +41,7 @@ _MAX_FEED_INTERVAL_S = 0.5  # time since the last feeding shortens the stall tha
 
 
 def feed_pause_s(timeout: float) -> float:
-    """Return the time between two feedings of a device with this timeout."""
+    """Return the interval at which to feed a watchdog that has this timeout."""
     return min(timeout / _FEEDS_PER_TIMEOUT, _MAX_FEED_INTERVAL_S)
 
 
@@ -145,7 +145,7 @@ class SocketWatchdog:
 
 
 def device(descriptor: int) -> WatchdogDevice:
-    """Return the device behind a descriptor. Raises `ValueError` for another kind of file."""
+    """Return the watchdog behind a descriptor. Raises `ValueError` for another kind of file."""
     mode = os.fstat(descriptor).st_mode
     if stat.S_ISCHR(mode):
         return KernelWatchdog(descriptor)
@@ -181,7 +181,7 @@ class Watchdog:
 
     @property
     def is_held(self) -> bool:
-        """Whether there is a device to feed."""
+        """Whether this daemon has an open watchdog device to feed."""
         return self._device is not None
 
     def take(
@@ -193,7 +193,7 @@ class Watchdog:
         *,
         may_feed: bool = True,
     ) -> bool:
-        """Arm the device and use it from now on. This object owns the descriptor.
+        """Arm the watchdog device, and feed it from now on. This object owns the descriptor.
 
         Without `may_feed`, nothing is done that feeds the device. Return False if the timeout has
         to be set again later. Raises `OSError` or `ValueError`. In that case the previous device

@@ -24,7 +24,7 @@ def acknowledged_at(arrivals: Iterable[float], servers: int) -> float | None:
 
 
 def unheard_at(listed_since: Iterable[float], servers: int) -> float | None:
-    """Return the time since which no majority can have acknowledged a server, or None.
+    """Return the time since which a majority has certainly not heard a server, or None.
 
     `listed_since` has, for each other server, the time since which it has reported that server as
     silent.
@@ -76,7 +76,7 @@ class Witnesses:
         self._of[sender] = _PeerReport(start, sequence, at, since)
 
     def unheard_since(self, servers: frozenset[str], heard_after: float) -> dict[str, float]:
-        """Return, by server, the time since which no majority can have acknowledged it.
+        """Return, for each server, the time since which a majority has certainly not heard it.
 
         Only the reports of servers that were heard after `heard_after` count.
         """

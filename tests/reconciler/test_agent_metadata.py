@@ -59,10 +59,13 @@ def test_the_checks_need_no_descriptions() -> None:
 @pytest.mark.parametrize(
     ("text", "reason"),
     [
-        ("", "it printed nothing"),
-        ("usage: demo", "it printed no metadata"),
-        ("<resource-agent><a></resource-agent>", "its metadata is not valid XML: mismatched tag"),
-        ("<resource-agent>&undefined;</resource-agent>", "its metadata is not valid XML"),
+        ("", "the agent printed nothing"),
+        ("usage: demo", "the agent printed no metadata"),
+        (
+            "<resource-agent><a></resource-agent>",
+            "the agent's metadata is not valid XML: mismatched tag",
+        ),
+        ("<resource-agent>&undefined;</resource-agent>", "the agent's metadata is not valid XML"),
     ],
 )
 def test_what_is_no_metadata_is_refused(text: str, reason: str) -> None:

@@ -35,7 +35,7 @@ class NotCaughtUp(StoreError):
 
 @dataclass(frozen=True, slots=True)
 class EtcdMember:
-    """One member. `name` is empty until its first start."""
+    """One member of the etcd cluster. `name` is empty until its first start."""
 
     member_id: int
     name: str

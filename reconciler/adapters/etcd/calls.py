@@ -23,7 +23,7 @@ _JITTER = random.SystemRandom()
 
 
 class Calls:
-    """The retry logic of one client.
+    """Retries and hedges the requests of one etcd client.
 
     `hedge_s` is the interval between hedged attempts, `attempt_s` the timeout of the first
     attempts. `patience_s` is the minimum timeout of any call.
@@ -188,7 +188,7 @@ class _Race(Generic[T]):
         return store_error(self._failures, self._what)
 
     async def cancel(self) -> None:
-        """Cancel the attempts that are no longer needed."""
+        """Cancel the attempts of this hedged call that are still running."""
         running = list(self._running)
         for task in running:
             task.cancel()

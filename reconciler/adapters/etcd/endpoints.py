@@ -33,7 +33,7 @@ class TlsFiles:
     key: Path | str
 
     def read(self) -> Credentials:
-        """Read the files. Raises `OSError`."""
+        """Read the CA certificate, the client certificate and its key. Raises `OSError`."""
         return Credentials(*(Path(path).read_bytes() for path in (self.ca, self.cert, self.key)))
 
     def fingerprint(self) -> tuple[tuple[int, int], ...]:
@@ -43,12 +43,12 @@ class TlsFiles:
 
 
 class Endpoint:
-    """The client URL of one member, and its channel."""
+    """The client URL of one etcd member, and the gRPC channel to it."""
 
     def __init__(self, url: str, tls: TlsFiles | None) -> None:
         parts = urlsplit(url)
         if parts.scheme not in ("http", "https") or not parts.hostname or not parts.port:
-            raise ValueError(f"not an endpoint like https://10.0.0.1:2379: {url}")
+            raise ValueError(f"expected an endpoint like https://10.0.0.1:2379, found {url}")
         if parts.scheme == "https" and tls is None:
             raise ValueError(f"{url} needs certificates")
         host = f"[{parts.hostname}]" if ":" in parts.hostname else parts.hostname
@@ -111,7 +111,7 @@ class Endpoints:
 
     @property
     def has_read(self) -> bool:
-        """Whether this client has read `known_key`. If not, that key is still the default."""
+        """Whether this client has read `known_key` from etcd. If not, it is still the default."""
         return self.known_key != b"/"
 
     def in_order(self) -> list[Endpoint]:
@@ -194,7 +194,7 @@ class Watermark:
         if self.is_foreign:
             raise AttemptFailed(
                 Kind.BACKWARD,
-                f"answer of cluster {header.cluster_id:x}, not of {self.cluster_id:x}",
+                f"etcd cluster {header.cluster_id:x} answered instead of {self.cluster_id:x}",
             )
 
     def accept(self, header: Header, asked_at_revision: int) -> None:

@@ -1,4 +1,4 @@
-"""Classifies the failures of one attempt at one member, and maps them to store errors."""
+"""Classifies why a request to an etcd member failed, and maps that to a store error."""
 
 from enum import Enum, auto
 
@@ -37,7 +37,7 @@ _MEMBER_IS_AWAY = {Kind.NOT_SENT, Kind.UNTRUSTED, Kind.NO_LEADER, Kind.BACKWARD,
 
 
 class AttemptFailed(Exception):
-    """One attempt at one member failed. Internal to this adapter."""
+    """Raised when one request to one etcd member fails. Internal to this adapter."""
 
     def __init__(self, kind: Kind, detail: str) -> None:
         super().__init__(detail)
@@ -71,7 +71,7 @@ def store_error(failures: list[AttemptFailed], what: str) -> StoreError:
     The last failure determines the type of the error.
     """
     if not failures:
-        return Unavailable(f"{what}: no answer in time")
+        return Unavailable(f"{what}: the request timed out")
     last = failures[-1]
     text = f"{what}: {last}"
     finals: dict[Kind, type[StoreError]] = {
@@ -91,7 +91,7 @@ def store_error(failures: list[AttemptFailed], what: str) -> StoreError:
 
 
 def indeterminate(failures: list[AttemptFailed], what: str) -> Indeterminate:
-    reason = str(failures[-1]) if failures else "no answer in time"
+    reason = str(failures[-1]) if failures else "the request timed out"
     return Indeterminate(f"{what}: the write may have happened: {reason}")
 
 

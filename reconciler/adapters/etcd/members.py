@@ -1,4 +1,4 @@
-"""Finds out which members vote, which of them answer, and which one leads. Used by `EtcdStore`."""
+"""Queries etcd for its voting members, their health, and the leader. Used by `EtcdStore`."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
@@ -80,7 +80,7 @@ class Members:
         return known or list(member.client_urls)
 
     async def following(self, timeout_s: float) -> dict[str, bool]:
-        """Implement `EtcdStore.voters_following`, with a fresh member list."""
+        """Return for each voting etcd member whether it is in contact with a leader."""
 
         async def follows(url: str) -> bool:
             try:
@@ -176,13 +176,13 @@ class Members:
                 try:
                     await wire.move_leader(target, timeout_s)
                 except AttemptFailed as failure:
-                    raise store_error([failure], f"move the lead to {server}") from None
+                    raise store_error([failure], f"make {server} the etcd leader") from None
                 return
-        raise Unavailable(f"move the lead to {server}: no leader or no such member")
+        raise Unavailable(f"etcd has no leader to replace, or no member named {server}")
 
 
 async def _first(works: Callable[[str], Awaitable[bool]], urls: Sequence[str]) -> str | None:
-    """Try all URLs at once, and return the first that works."""
+    """Try all URLs of an etcd member at once, and return the first that answers."""
 
     async def tried(url: str) -> str | None:
         return url if await works(url) else None

@@ -99,7 +99,7 @@ class StoreSpace:
             try:
                 status = await endpoint.wire().status(CALL_S)
             except AttemptFailed as failure:
-                text = f"{member.name} does not answer, and all members must: {failure}"
+                text = f"{member.name} does not answer, but the repair needs all members: {failure}"
                 raise Unavailable(text) from None
             found.append(_Place(member, endpoint, status))
         if not any(place.status.leader_id for place in found):

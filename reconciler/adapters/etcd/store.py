@@ -187,7 +187,7 @@ class EtcdStore:
             return LeaseProof(lease, sent_at, answer.ttl_s)
 
         try:
-            return await self._calls.hedged(f"keep lease {lease:x} alive", send, timeout_s)
+            return await self._calls.hedged(f"renew lease {lease:x}", send, timeout_s)
         except Indeterminate as error:
             raise Unavailable(str(error)) from None
 
@@ -201,9 +201,9 @@ class EtcdStore:
         lease = renewal.lease
         page = await self._page(wire, budget_s, start=key.encode(), end=None)
         if not page.items or page.items[0].lease != lease:
-            raise AttemptFailed(Kind.LEASE_LOST, f"{key} is gone, lease {lease:x} holds it no more")
+            raise AttemptFailed(Kind.LEASE_LOST, f"{key} is no longer attached to lease {lease:x}")
         if page.header.term != renewal.header.term:
-            raise AttemptFailed(Kind.BUSY, "the leader changed during the renewal")
+            raise AttemptFailed(Kind.BUSY, "the etcd leader changed during the lease renewal")
         wire.confirmed = asyncio.get_running_loop().time(), page.header.revision
 
     async def revoke(self, lease: int, *, timeout_s: float = 2.0) -> None:

@@ -94,7 +94,7 @@ class Watch:
         self._backoff_s = _FIRST_BACKOFF_S
 
     async def batches(self) -> AsyncGenerator[WatchBatch, None]:
-        """Yield the batches; see `WatchBatch`. Raises `Denied` if the prefix may not be read."""
+        """Yield each `WatchBatch` of changes. Raises `Denied` if the prefix may not be read."""
         listed = False
         while not self._endpoints.is_closed:
             try:
@@ -237,7 +237,7 @@ class Watch:
             async with asyncio.timeout(self._timing.stale_after_s):
                 await write
         except TimeoutError:
-            raise AttemptFailed(Kind.UNKNOWN, "the member takes no requests") from None
+            raise AttemptFailed(Kind.UNKNOWN, "the etcd member does not accept requests") from None
 
     def _accept(self, answer: WatchAnswer) -> WatchBatch:
         """Convert a watch response to a batch of changes. Raise if it terminates the stream."""
@@ -248,7 +248,7 @@ class Watch:
             # A refused watch is created and cancelled in one answer. It would stay silent.
             if "permission denied" in answer.cancel_reason:
                 raise AttemptFailed(Kind.DENIED, answer.cancel_reason)
-            raise AttemptFailed(Kind.UNKNOWN, answer.cancel_reason or "cancelled by the member")
+            raise AttemptFailed(Kind.UNKNOWN, answer.cancel_reason or "etcd cancelled the watch")
         self._answered_revision = 0 if answer.created or answer.changes else answer.header.revision
         changes: list[Change] = []
         for revision, key, stored in answer.changes:

@@ -44,7 +44,7 @@ _CALL_ERRORS = (grpc.RpcError, asyncio.InvalidStateError, asyncio.CancelledError
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """The contents of the PEM files."""
+    """The CA certificate, client certificate and private key, as PEM data."""
 
     ca: bytes
     cert: bytes
@@ -118,7 +118,7 @@ class WatchAnswer:
 
 
 class Wire:
-    """A channel to one member. `target` is "host:port"."""
+    """A gRPC channel to one etcd member. `target` is "host:port"."""
 
     def __init__(self, target: str, credentials: Credentials | None) -> None:
         if credentials is None:
@@ -324,7 +324,7 @@ class WatchStream:
         except _CALL_ERRORS as error:
             raise await _failure_of(self._call, error) from None
         if answer is grpc.aio.EOF:
-            raise AttemptFailed(Kind.UNKNOWN, "the member ended the watch")
+            raise AttemptFailed(Kind.UNKNOWN, "the etcd member closed the watch stream")
         return WatchAnswer(
             _header(answer),
             answer.created,
@@ -348,7 +348,7 @@ def prefix_end(prefix: str) -> bytes:
     """Return the first key after all keys that start with `prefix`, which must not be empty."""
     raw = prefix.encode()
     if not raw:
-        raise ValueError("an empty prefix would be the whole store")
+        raise ValueError("the key prefix must not be empty")
     return raw[:-1] + bytes([raw[-1] + 1])  # UTF-8 has no byte 0xff
 
 
@@ -377,14 +377,14 @@ async def _failure_of(call: Any, error: BaseException) -> AttemptFailed:
         if task is not None and task.cancelling():
             raise error
         # gRPC raises this if the channel was closed during the call.
-        return AttemptFailed(Kind.UNKNOWN, "the connection was closed on this side")
+        return AttemptFailed(Kind.UNKNOWN, "this client closed the connection to etcd")
     try:
         # Both calls wait for the end of the RPC, which does not come after some errors.
         async with asyncio.timeout(_END_S):
             code, detail = await call.code(), await call.details()
     except TimeoutError:
         call.cancel()
-        return AttemptFailed(Kind.UNKNOWN, f"{error} (the call does not end)")
+        return AttemptFailed(Kind.UNKNOWN, f"{error} (the gRPC call returned no status)")
     name = getattr(code, "name", str(code))
     return AttemptFailed(classify(name, detail or ""), f"{detail or error} ({name})")
 

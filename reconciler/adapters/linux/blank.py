@@ -70,7 +70,7 @@ async def _signature(device: str) -> str:
 
 
 async def explained(error: HostError, device: str, kind: str) -> HostError:
-    """Return a clearer error if the disk could not be used because it holds something else."""
+    """Return a clearer error if the disk is unusable because it holds unexpected data."""
     try:
         found = await content(device)
     except HostError:
@@ -79,7 +79,7 @@ async def explained(error: HostError, device: str, kind: str) -> HostError:
     if found.signature and found.signature not in (kind, _UNCLEAR, "ext2", "ext3"):
         return HostError(f"{device} holds {found.signature}, not {kind}", output)
     if not found.signature and found.trace is not None:
-        text = f"{error}; {device} is not blank (byte {found.trace}), so it is not formatted"
+        text = f"{error}; {device} has data at byte {found.trace}, so it is not formatted"
         return HostError(text, output)
     return error
 

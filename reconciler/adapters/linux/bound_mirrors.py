@@ -38,7 +38,7 @@ SCAN_S = 2.0
 WANTED_FOR_S = 6.0
 """A mirror that is in the specs requests its engine at least this often."""
 
-_RESET = "its disk was reset to a snapshot"
+_RESET = "the mirror's disk was rolled back to a snapshot"
 
 _A = TypeVar("_A")
 _T = TypeVar("_T")
@@ -59,7 +59,7 @@ class _Side:
 
 
 class BoundMirrors(LinuxMirrorEngines):
-    """The mirror engines of this server, each bound to one disk."""
+    """Runs this server's mirror engines, and ensures that each uses its own disk's metadata."""
 
     def __init__(
         self, run_directory: Path, cluster_key: Path | None, boot: str, pki: Path | None = None
@@ -109,7 +109,7 @@ class BoundMirrors(LinuxMirrorEngines):
         try:
             await asyncio.wait_for(self._has_published.wait(), STORE_TIMEOUT_S)
         except TimeoutError:
-            raise HostError("the store has not confirmed that its disk is up to date") from None
+            raise HostError("the store has not confirmed that this disk is up to date") from None
         if await self._was_reset(plan.name, binding):
             await self._io(plan.name, checkpoints.retire, binding)
 
@@ -172,7 +172,7 @@ class BoundMirrors(LinuxMirrorEngines):
         return binding
 
     async def _kept(self, plan: MirrorPlan, view: EngineView) -> Binding | None:
-        """Return the disk binding of the running engine if that engine can stay in use.
+        """Return the running engine's metadata binding if that engine can keep running.
 
         Otherwise, for example if it uses another disk than the plan, stop the engine and return
         None.
@@ -192,13 +192,13 @@ class BoundMirrors(LinuxMirrorEngines):
                 return binding
         if view.serves:
             raise HostError(
-                f"it is still primary with a disk other than the one now at {plan.data}"
+                f"the mirror is still primary on the disk that was at {plan.data} before"
             )
         await self._end(plan.name)
         return None
 
     async def _refreshed(self, name: str, old: Binding, view: EngineView) -> Binding | None:
-        """Return the updated binding, or None if another program has replaced the data."""
+        """Update the link between a disk and its metadata; return None if the data was replaced."""
         new = replace(old, generation=_generation(view))
         if (found := await self._io(name, bindings.refresh, new)) is not None:
             return found
@@ -286,7 +286,9 @@ class BoundMirrors(LinuxMirrorEngines):
                 if named == side.binding.held:
                     await self._drbd.adopt(plan, named)
                 elif named or side.content:
-                    raise HostError(f"the data on {plan.data} was not chosen as the source")
+                    raise HostError(
+                        f"the data on {plan.data} was not chosen as the source of the first copy"
+                    )
                 else:  # nothing is copied onto the first primary, so it need not finish its scan
                     await super().ensure(plan)
                 self._sides[name] = replace(side, binding=await self._release(name, side.binding))
@@ -342,7 +344,7 @@ class BoundMirrors(LinuxMirrorEngines):
 
 
 def _would_grow_unchecked(plan: MirrorPlan, view: EngineView) -> bool:
-    """Return whether an idle engine from before 0.3.0 runs on a device that must be enlarged."""
+    """Return whether an idle pre-0.3.0 engine would grow without checking for existing data."""
     is_older = bool(view.details.get("room")) and not view.details.get("checks_growth")
     return is_older and not view.serves and view.header.size < plan.size
 

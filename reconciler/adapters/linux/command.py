@@ -51,7 +51,7 @@ async def run(
 ) -> tuple[int, str]:
     """Return (exit code, the last `limit` characters of the output). Raises `HostError`."""
     if shutil.which(command[0], path=(environment or os.environ).get("PATH")) is None:
-        raise HostError(f"{command[0]} cannot be run: it is not there")
+        raise HostError(f"{command[0]} cannot be run: the program was not found")
     try:
         process = await asyncio.create_subprocess_exec(
             *_pdeathsig_prefix(),
@@ -69,7 +69,7 @@ async def run(
     except BaseException as error:  # also if cancelled: the program must not outlive its caller
         await _end(process)
         if isinstance(error, TimeoutError):
-            raise HostError(f"{command[0]} takes longer than {timeout_s:g} s") from None
+            raise HostError(f"{command[0]} timed out after {timeout_s:g} s") from None
         raise
     return process.returncode or 0, output.decode(errors="replace").strip()[-limit:]
 

@@ -1,4 +1,4 @@
-"""Files and tools of daemons that the cluster configures (`ports.daemons.Daemons`)."""
+"""Manages the configuration files and tools of system daemons (`ports.daemons.Daemons`)."""
 
 import asyncio
 import grp
@@ -61,7 +61,7 @@ async def _done(what: str, work: Callable[[], _T]) -> _T:
         async with awake_timeout(DISK_S):
             return await asyncio.get_running_loop().run_in_executor(_THREADS, work)
     except TimeoutError:
-        raise HostError(f"{what}: its disk does not answer") from None
+        raise HostError(f"{what}: the disk does not respond") from None
     except OSError as error:
         raise HostError(f"{what}: {error.strerror}") from error
 
@@ -74,7 +74,7 @@ def _make(path: Path, mode: int, user: str | None, group: str | None) -> None:
         gid = grp.getgrnam(group).gr_gid if group else -1
     except KeyError:
         owner = ":".join(name for name in (user, group) if name)
-        raise HostError(f"{path} cannot be created: its owner {owner} is unknown here") from None
+        raise HostError(f"{path} cannot be created: there is no user {owner}") from None
     _make(path.parent, 0o755, None, None)
     path.mkdir(0o700, exist_ok=True)
     os.chown(path, uid, gid)

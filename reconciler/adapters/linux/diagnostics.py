@@ -43,13 +43,13 @@ async def answers(
         start_new_session=True,
     )
     if process.stdin is None or process.stdout is None:
-        raise AssertionError("both are pipes")
+        raise AssertionError("the child's stdin and stdout must be pipes")
     try:
         process.stdin.write(json_lines.encode(request))
         async for line in process.stdout:
             yield line
         if code := await process.wait():
-            yield LogBatch(note=f"its reader ended with code {code}").to_bytes()
+            yield LogBatch(note=f"the diagnostics process exited with code {code}").to_bytes()
     finally:
         process.stdin.close()
         if process.returncode is None:

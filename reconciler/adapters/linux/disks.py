@@ -40,7 +40,7 @@ class LinuxDisks:
         for path in json_files(self._directory):
             content = read_json(path)
             if content is None:
-                raise HostError(f"{path} cannot be read: what is mounted here is not known")
+                raise HostError(f"{path} cannot be read, so the disk's mount state is unknown")
             known = {key: value for key, value in content.items() if key in _FIELDS}
             try:
                 found[path.stem] = Claim(**known)
@@ -53,13 +53,13 @@ class LinuxDisks:
         try:
             write_json(self._directory / f"{resource}.json", content)
         except OSError as error:
-            raise HostError(f"the claim cannot be saved: {error.strerror}") from error
+            raise HostError(f"the disk's claim file cannot be saved: {error.strerror}") from error
 
     def disclaim(self, resource: str) -> None:
         try:
             (self._directory / f"{resource}.json").unlink(missing_ok=True)
         except OSError as error:
-            raise HostError(f"the claim cannot be removed: {error.strerror}") from error
+            raise HostError(f"the disk's claim file cannot be removed: {error.strerror}") from error
 
     async def look(self, device: str) -> DiskView:
         said = await self._ask("look", device)
@@ -99,7 +99,7 @@ class LinuxDisks:
         await self._ask("drop", device, self._named(resource), str(epoch))
 
     def _named(self, resource: str) -> str:
-        """Return a name for the resource that no other cluster uses. Raises `HostError`."""
+        """Return a resource identifier that is unique across clusters. Raises `HostError`."""
         if self._ca is None:
             return resource
         try:

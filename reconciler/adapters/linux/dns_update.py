@@ -36,7 +36,7 @@ _KEY_FILE = re.compile(r'secret\s+"([^"]*)"')
 
 @dataclass(frozen=True, slots=True)
 class _Records:
-    """The desired records of one name, by type, and their owner."""
+    """The DNS records that one name should have, by type, and the resource that owns them."""
 
     name: dns.name.Name
     values: Mapping[str, frozenset[str]]
@@ -71,11 +71,11 @@ async def connected(servers: NameServers, address: str) -> AsyncIterator["NameSe
     except (dns.tsig.PeerBadTime, dns.tsig.BadTime):
         raise HostError(f"the clocks of {who} and this server differ too much for TSIG") from None
     except dns.tsig.PeerBadKey:
-        raise HostError(f"{who} knows no {servers.algorithm} key {servers.key_name}") from None
+        raise HostError(f"{who} has no {servers.algorithm} TSIG key {servers.key_name}") from None
     except (dns.tsig.PeerError, dns.tsig.BadSignature):
-        raise HostError(f"{who} has another secret for the key {servers.key_name}") from None
+        raise HostError(f"{who} has a different secret for key {servers.key_name}") from None
     except dns.exception.DNSException as error:
-        raise NoNameServer(f"is not understood: {type(error).__name__}") from None
+        raise NoNameServer(f"sent an invalid DNS response: {type(error).__name__}") from None
 
 
 def _key(servers: NameServers) -> dns.tsig.Key:
@@ -87,7 +87,9 @@ def _key(servers: NameServers) -> dns.tsig.Key:
         raise HostError(str(error)) from None
     except ValueError:
         where = servers.secret.file or servers.secret.env
-        raise HostError(f"{where} holds neither base64 nor a key of tsig-keygen") from None
+        raise HostError(
+            f"{where} holds neither a base64 secret nor a key in tsig-keygen format"
+        ) from None
     return dns.tsig.Key(servers.key_name, secret, servers.algorithm)
 
 
@@ -114,7 +116,9 @@ class NameServer:
             expected = {value for values in records.values.values() for value in values}
             if found != expected:
                 shown = ", ".join(sorted(found)) or "unknown"
-                return f"{records} is {shown} at {self._who}, not {', '.join(sorted(expected))}"
+                return (
+                    f"{self._who} resolves {records} to {shown}, not {', '.join(sorted(expected))}"
+                )
         return ""
 
     async def publish(self, wanted: HostName, permit: Permit) -> None:
@@ -125,7 +129,7 @@ class NameServer:
         for records in _all_records(wanted):
             update, mark = await self._begin(records)
             if wanted.is_correction and mark is not None and mark.epoch > permit.epoch:
-                raise HostError(f"{records} was taken over at the later epoch {mark.epoch}")
+                raise HostError(f"a newer owner (epoch {mark.epoch}) has taken over {records}")
             _delete(update, records, mark)
             own = f'"clusterctl {wanted.owner} {permit.epoch}"'
             for kind, values in {**records.values, "TXT": frozenset([own])}.items():
@@ -197,7 +201,7 @@ class NameServer:
         if code == Rcode.YXRRSET and (await self._begin(records))[1] is None:
             raise _taken(records)
         if code in (Rcode.YXRRSET, Rcode.NXRRSET):
-            raise NoNameServer(f"got another update of {records} at the same time")
+            raise NoNameServer(f"received a concurrent update of {records}")
         if code != Rcode.NOERROR:
             raise HostError(
                 f"{self._who} does not let this key change {', '.join(records.values)} and TXT "
@@ -224,7 +228,7 @@ class NameServer:
 
 def _taken(records: _Records, detail: str = "") -> HostError:
     return HostError(
-        f"{records} has records of somebody else{detail}: delete them if they are not needed"
+        f"{records} has DNS records of another owner{detail}: delete them if they are not needed"
     )
 
 

@@ -63,7 +63,7 @@ _BY_STATE = {
 
 
 class LinuxDomains:
-    """The domains of this server. Claims are files in `<run directory>/domains`."""
+    """Controls this server's libvirt domains. Claims are files in `<run directory>/domains`."""
 
     def __init__(self, run_directory: Path, pid_files: Path = RUNNING) -> None:
         self._directory, self._pid_files = run_directory / "domains", pid_files
@@ -81,7 +81,7 @@ class LinuxDomains:
             try:
                 found[path.stem] = DomainClaim(known["domain"], known["epoch"], known["started"])
             except KeyError:
-                raise HostError(f"{path} does not say which domain runs for {path.stem}") from None
+                raise HostError(f"{path} does not name the libvirt domain of {path.stem}") from None
         return found
 
     def claim(self, resource: str, claim: DomainClaim) -> None:
@@ -103,7 +103,7 @@ class LinuxDomains:
         except (FileNotFoundError, ProcessLookupError, ValueError):
             return None
         except OSError as error:
-            raise HostError(f"cannot see whether domain {domain} runs: {error}") from error
+            raise HostError(f"cannot determine whether domain {domain} runs: {error}") from error
 
     @contextmanager
     def _process(self, domain: str, ended: asyncio.Future[None]) -> Iterator[int | None]:
@@ -135,7 +135,7 @@ class LinuxDomains:
                     signal.pidfd_send_signal(process, number)
                 await asyncio.wait([ended], timeout=limit)
         if not ended.done():
-            raise HostError(f"the QEMU of domain {domain} does not end, although it was killed")
+            raise HostError(f"the QEMU process of domain {domain} did not exit after SIGKILL")
 
     async def changed(self, domain: str) -> None:
         waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()

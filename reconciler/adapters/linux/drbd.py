@@ -58,7 +58,7 @@ class LinuxDrbd:
 
     async def ensure(self, plan: MirrorPlan) -> None:
         if plan.shared:
-            raise HostError("DRBD mirrors a disk of one server, not one that several see")
+            raise HostError("DRBD can mirror only local disks, not shared disks")
         side = self._side(plan.name)
         async with self._alone_with(plan.name):
             await side.set_up(plan, self._cluster_key)
@@ -97,7 +97,7 @@ class LinuxDrbd:
     async def _state(self, side: DrbdSide) -> State:
         state = await side.state()
         if state is None:
-            raise HostError(f"DRBD does not have mirror {side.name}")
+            raise HostError(f"mirror {side.name} is not configured in DRBD")
         return state
 
     async def view(self, name: str) -> EngineView | None:
@@ -157,7 +157,9 @@ class LinuxDrbd:
         async with self._alone_with(name):
             ids = await side.generations()
             if generation not in (ids.current, ids.base):
-                raise HostError(f"mirror {name} has another generation by now")
+                raise HostError(
+                    f"the data generation of mirror {name} changed before the promotion"
+                )
             side.note(epoch=epoch, refusal="", isolated=False, told="", both=False, held=False)
             side.note(check=None)  # the comparison is out of date
             side.split.unlink(missing_ok=True)
@@ -213,7 +215,7 @@ class LinuxDrbd:
         state = await self._side(name).state()
         if state is not None and state.suspended:
             raise HostError(
-                f"{reason}, but writes wait in mirror {name}, and DRBD cannot let them fail"
+                f"{reason}, but mirror {name} has suspended writes, which DRBD cannot abort"
             )
 
     # -- its questions ---------------------------------------------------------------------------
@@ -256,7 +258,7 @@ class LinuxDrbd:
         return known is not None and known.wants_copy
 
     async def _settle(self, side: DrbdSide, asked: Ask, decide: Decide) -> None:
-        """Ask to change the mirror's record in the store, and resume DRBD's I/O if that is granted.
+        """Request an update of the mirror's store record, and resume DRBD's I/O if it succeeds.
 
         If it is refused, I/O stays suspended permanently. The marker file that lets DRBD write
         without its peer is created only after the record allows that.

@@ -39,7 +39,7 @@ async def carry_out(side: DrbdSide, state: State, request: Mapping[str, Any]) ->
     """
     what = str(request.get("do"))
     if what not in _REQUESTS:
-        raise HostError(f"engine drbd does not offer {what!r}")
+        raise HostError(f"the DRBD engine does not support {what!r}")
     return await _REQUESTS[what](Request(side, state, request)) or {}
 
 
@@ -86,7 +86,7 @@ async def _accept(request: Request) -> Mapping[str, Any]:
         raise HostError("this side is already the primary")
     request.require_confirmation()
     if request.state.disk not in ("UpToDate", "Consistent"):
-        raise HostError(f"DRBD calls this side {request.state.disk}: it would refuse to promote it")
+        raise HostError(f"DRBD cannot promote this side, whose disk state is {request.state.disk}")
     request.side.note(isolated=False)
     return {"generation": (await request.side.generations()).current}
 

@@ -94,7 +94,7 @@ class DrbdSide:
             self.note(isolated=False)
 
     def percent(self, state: State) -> float | None:
-        """Return the progress of a copy or a comparison."""
+        """Return the progress of DRBD's resync or online verification, in percent."""
         if state.done is not None:
             return state.done
         return parse_progress(_kernel_says(), int(self.notes()["plan"]["port"]))
@@ -121,7 +121,7 @@ class DrbdSide:
             os.fsync(opened.fileno())
 
     async def state(self) -> State | None:
-        """Return the state, or None if DRBD does not have this resource now."""
+        """Return DRBD's state of this mirror, or None if the mirror is not configured in DRBD."""
         output = await self._run("drbdsetup", "events2", "--now", "--statistics", self.name)
         return _read(lambda: parse_events(output, self.name))
 
@@ -136,7 +136,7 @@ class DrbdSide:
         return await self._run("drbdadm", *words, self.name)
 
     async def part(self) -> None:
-        """Disconnect without the agreement of the other side.
+        """Force DRBD to disconnect, without negotiating with the peer.
 
         After a graceful disconnect DRBD would mark the secondary as outdated, and refuse to promote
         it. That is unwanted, because the mirror's record in the store decides which side is
@@ -158,7 +158,7 @@ class DrbdSide:
         return output
 
     async def set_up(self, plan: MirrorPlan, key: Path | None) -> None:
-        """Attach the disk and look for the other side. Create the metadata if there is none."""
+        """Attach the disk to DRBD and connect to the peer. Create the metadata if there is none."""
         version = await self._version()
         found = await self.state()
         if found is not None and found.serves:
@@ -196,7 +196,7 @@ class DrbdSide:
         except FileNotFoundError:
             return  # every drbdadm command reports that
         except OSError as error:
-            raise HostError(f"{self._file} cannot get the new key: {error.strerror}") from error
+            raise HostError(f"cannot write the key to {self._file}: {error.strerror}") from error
         if self.notes().get("secret_pending"):
             # Version 8 has no network options while it stands alone; `connect` reads the file.
             if state.connection != "StandAlone" or await self._version() >= (9, 0):
@@ -234,7 +234,7 @@ class DrbdSide:
                 if await asyncio.to_thread(_is_blank, meta.node):
                     # Some formats, such as btrfs and RAID members, begin with zeros.
                     if found := await blank.signatures(meta.node):
-                        raise HostError(f"{_metadata(plan)} holds {found[0]}: name a blank device")
+                        raise HostError(f"{_metadata(plan)} holds {found[0]}: use a blank device")
                     await self.admin("create-md", "--force")
                 if begin:
                     await self._run(*_set_generation(plan, meta.node, version, begin))
@@ -342,11 +342,11 @@ def _refuse_lost_data(plan: MirrorPlan) -> None:
     data, metadata = plan.data, _metadata(plan)
     for path in (data, metadata):
         if os.path.normpath(path).startswith(DEVICES) and not Path(path).exists():
-            raise HostError(f"{path} is not there")
+            raise HostError(f"{path} does not exist")
     if not is_there(Path(data)) and is_there(Path(metadata)) and not _is_blank(metadata):
         raise HostError(
-            f"{data} is not there, but its mirror was built: bring its disk back, or remove "
-            f"{metadata}, and everything is copied from the other side"
+            f"{data} is missing, but its mirror has metadata: restore the disk, or remove "
+            f"{metadata} to copy everything from the other side"
         )
 
 

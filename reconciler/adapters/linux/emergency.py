@@ -59,7 +59,7 @@ async def kill_list(
 
 
 class AddressProber:
-    """Finds out which machine still answers for an address, in the networks of this server."""
+    """Finds out by ARP or NDP which machine on the local networks answers for an IP address."""
 
     def __init__(self, host: LinuxHost) -> None:
         self._network = host.network

@@ -1,4 +1,4 @@
-"""Finds processes that have left their runner's cgroup, as `su` and `systemd-run --scope` do.
+"""Finds processes that left their supervisor's cgroup, as `su` and `systemd-run --scope` do.
 
 A stop still terminates such processes, because they remain descendants of the runner. Freezing the
 cgroup does not affect them.
@@ -44,7 +44,7 @@ class Escapes:
 
 
 def escaped(records: Sequence[Record]) -> dict[str, list[FoundProcess]]:
-    """Return the topmost processes below each runner that are outside its cgroup."""
+    """Return each supervisor's topmost descendants that are outside its cgroup."""
     children: dict[int, list[FoundProcess]] = defaultdict(list)
     with suppress(OSError):
         for entry in Path("/proc").glob("[0-9]*") if records else ():

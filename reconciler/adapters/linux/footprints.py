@@ -1,4 +1,4 @@
-"""Finds the running processes and cgroups that a resource's `Footprint` describes."""
+"""Finds a resource's running processes and cgroups from its description (`Footprint`)."""
 
 import os
 import stat

@@ -23,7 +23,7 @@ _UNUSED = 64 << 10
 
 
 async def grow_device(device: str, file: str, size: int, permit: Permit) -> bool:
-    """See `ports.volumes.Volumes.grow_device`."""
+    """Enlarge a loop device while it is in use; see `ports.volumes.Volumes.grow_device`."""
     before = await _asked(device, lambda: loop_device.size_of(device))
     if before >= size:
         return False
@@ -35,7 +35,7 @@ async def grow_device(device: str, file: str, size: int, permit: Permit) -> bool
 
 
 async def grow_file_system(device: str, directory: str, kind: str, permit: Permit) -> bool:
-    """See `ports.volumes.Volumes.grow_file_system`."""
+    """Enlarge a mounted file system; see `ports.volumes.Volumes.grow_file_system`."""
     command = {
         "ext4": ["resize2fs", device],
         "xfs": ["xfs_growfs", "-d", directory],
@@ -49,7 +49,7 @@ async def grow_file_system(device: str, directory: str, kind: str, permit: Permi
     permit.check()
     code, output = await run(command, FILE_SYSTEM_TIMEOUT_S, limit=OUTPUT_LIMIT)
     if code:
-        raise failed(f"the file system on {directory} does not grow", output)
+        raise failed(f"the file system on {directory} cannot be enlarged", output)
     return await _asked(device, lambda: _blocks(directory)) > before
 
 

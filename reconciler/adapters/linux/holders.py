@@ -57,14 +57,14 @@ class Line:
         try:
             self._socket.send(json_lines.encode(message))
         except OSError as error:
-            raise Gone("the runner is gone") from error
+            raise Gone("the process supervisor has exited") from error
 
     async def send(self, message: dict[str, Any]) -> None:
         loop = asyncio.get_running_loop()
         try:
             await loop.sock_sendall(self._socket, json_lines.encode(message))
         except OSError as error:
-            raise Gone("the runner is gone") from error
+            raise Gone("the process supervisor has exited") from error
 
     async def receive(self) -> dict[str, Any]:
         loop = asyncio.get_running_loop()
@@ -72,13 +72,13 @@ class Line:
             while not self._lines:
                 data = await loop.sock_recv(self._socket, 65536)
                 if not data:
-                    raise Gone("the runner is gone")
+                    raise Gone("the process supervisor has exited")
                 self._lines += self._buffer.feed(data)
             return json_lines.decode(self._lines.popleft())
         except OSError as error:
-            raise Gone("the runner is gone") from error
+            raise Gone("the process supervisor has exited") from error
         except ValueError as error:  # as good as gone: what it holds is ended without its help
-            raise Gone(f"the runner is not understood: {error}") from error
+            raise Gone(f"the process supervisor sent an invalid message: {error}") from error
 
     async def hand_over(self, job: dict[str, Any]) -> None:
         """Send a new supervisor its job. Close the connection if it does not report ready."""
@@ -110,7 +110,7 @@ class ForkServer:
         self.generation = 0  # counts the processes that were started
 
     def start(self) -> None:
-        """Start the process if it does not run. Raises `HostError`."""
+        """Start the fork server unless it is running. Raises `HostError`."""
         if self._control is None:
             self._spawn()
 
@@ -153,7 +153,7 @@ class ForkServer:
         self.start()
         for last in (False, True):
             if self._control is None:
-                raise HostError("a runner is being started and closed at the same time")
+                raise HostError("the fork server was closed while it was starting")
             try:
                 socket.send_fds(self._control, [b"h"], [theirs.fileno()])
             except OSError as error:

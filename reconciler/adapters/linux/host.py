@@ -1,4 +1,4 @@
-"""The operating system of this server (`ports.host.Host`). The agent creates one."""
+"""Implements the operating system interface `ports.host.Host` on Linux. The agent creates one."""
 
 from pathlib import Path
 from typing import Self

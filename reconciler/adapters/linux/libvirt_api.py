@@ -41,7 +41,7 @@ class _JobInfo(ctypes.Structure):
 
 
 class NoDomain(HostError):
-    """libvirt knows no domain of that name."""
+    """Raised when libvirt has no domain with the requested name."""
 
 
 @cache
@@ -92,7 +92,7 @@ class Listener:
 
 
 class Connection:
-    """A connection to the system daemon. It is closed when no thread uses it any more."""
+    """A connection to libvirt's system daemon. It is closed when no thread uses it any more."""
 
     def __init__(self, listener: Listener) -> None:
         self._handle = handle = c_void_p(_call("virConnectOpen", b"qemu:///system"))
@@ -122,7 +122,7 @@ class Connection:
 
 
 class Domain:
-    """One domain of a connection."""
+    """A handle to one libvirt domain (virtual machine)."""
 
     def __init__(self, handle: c_void_p) -> None:
         self._handle = handle

@@ -21,7 +21,7 @@ from reconciler.files import replace_file
 
 
 class FileLocalState:
-    """The state files of this server."""
+    """Keeps the agent's local state, such as its released ownership epochs, in files."""
 
     def __init__(self, state_directory: Path, run_directory: Path) -> None:
         self._dropped_path = state_directory / "dropped-epochs.json"

@@ -60,7 +60,7 @@ def attach(file: str, *, alone: bool = False, offset: int = 0, size: int = 0) ->
             os.close(control)
     finally:
         os.close(backing)
-    raise OSError(16, "no free loop device", file)
+    raise OSError(16, "no loop device is free", file)
 
 
 def is_held(file: str) -> bool:
@@ -92,7 +92,7 @@ def bound_requests(device: str) -> None:
 
 
 def grow(device: str, file: str) -> int:
-    """Let the device use the new size of its file, and return its size in bytes. Raises `OSError`.
+    """Resize a loop device to match its backing file; return its size in bytes. Raises `OSError`.
 
     Programs may keep using the device in the meantime.
     """

@@ -23,7 +23,7 @@ def reboot(command: int) -> None:
     """Call reboot(2). On success this does not return, else it raises `ResetRefused`."""
     library = ctypes.CDLL(None, use_errno=True)
     library.reboot(ctypes.c_int(command - (1 << 32) if command >> 31 else command))
-    raise ResetRefused(f"the kernel refused: {os.strerror(ctypes.get_errno())}")
+    raise ResetRefused(f"the reboot(2) system call failed: {os.strerror(ctypes.get_errno())}")
 
 
 class LinuxMachine:
@@ -78,7 +78,7 @@ class LinuxMachine:
         self._reboot(_RB_AUTOBOOT)
 
     async def power_off(self, reason: str) -> None:
-        """Switch off without stopping anything. Raises `ResetRefused`."""
+        """Power this server off at once, without stopping any service. Raises `ResetRefused`."""
         self._check(reason)
         self._reboot(_RB_POWER_OFF)
 
@@ -96,7 +96,7 @@ class LinuxMachine:
         except OSError as error:
             raise ResetRefused(f"{self._system_request}: {error.strerror}") from None
         await asyncio.sleep(_CRASH_S)
-        raise ResetRefused(f"{self._system_request} was told to crash the kernel, and it did not")
+        raise ResetRefused(f"the kernel ignored the crash request in {self._system_request}")
 
     def _check(self, reason: str) -> None:
         if not self._allow_reset:
@@ -135,5 +135,5 @@ def _read_or_create(path: Path) -> str:
             temporary.unlink()
     boot_id = path.read_text(encoding="ascii").strip()
     if not boot_id:
-        raise ValueError(f"{path} is empty: remove it, a new boot id is made then")
+        raise ValueError(f"{path} is empty: remove it, so that a new boot ID is created")
     return boot_id

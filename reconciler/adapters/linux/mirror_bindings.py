@@ -115,7 +115,7 @@ def retire_unbound(in_use: Container[str]) -> None:
 
 
 def of_running(name: str, data: str, metadata: str) -> Binding:
-    """Return the binding of an engine that an earlier agent started."""
+    """Return the disk-to-metadata binding of a mirror engine that an earlier agent started."""
     return _load(_file_of(metadata)) or Binding(metadata, data, name, Identity())
 
 
@@ -190,7 +190,7 @@ def _is_surely_blank(plan: MirrorPlan) -> bool:
 
 
 def layout(path: str) -> tuple[tuple[int, int], ...]:
-    """Return (offset, size) of the file systems on a disk."""
+    """Return the offset and size of each file system on a disk."""
     with suppress(FileNotFoundError), reading(path) as disk:
         return tuple(content.file_systems(disk))
     return ()
@@ -215,7 +215,7 @@ def _new(plan: MirrorPlan) -> Binding:
     refuse_unfit(plan)
     if not is_made(plan.metadata) and _is_written(plan.metadata):
         raise HostError(
-            f"{plan.metadata} has the metadata of other data than {plan.data} holds: bring that "
+            f"{plan.metadata} belongs to a disk other than {plan.data}: put that "
             f"disk back, or erase {plan.metadata}"
         )
     known = _all(plan)
@@ -229,7 +229,7 @@ def _new(plan: MirrorPlan) -> Binding:
 
 
 def refuse_unfit(plan: MirrorPlan) -> None:
-    """Refuse existing data that is in use, or that the mirror would cover only in part."""
+    """Raise if a disk's existing data is in use, or is larger than the mirror."""
     if not holds(plan.data):
         return
     if (device := disk_identity.loop_device_of(plan.data)) is not None:

@@ -73,7 +73,7 @@ def advance(binding: Binding, published: Mapping[str, int]) -> Checkpoint:
 
 
 def _writes(path: str) -> str:
-    """Return a value that changes with each write, or "" if there was none in this boot."""
+    """Return a value that changes with each disk write, or "" if there was none in this boot."""
     found = Path(path).stat()
     if not stat.S_ISBLK(found.st_mode):
         return str(found.st_mtime_ns)

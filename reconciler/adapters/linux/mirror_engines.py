@@ -13,7 +13,7 @@ from reconciler.ports.mirrors import Decide, EngineView, MirrorPlan, Mirrors, St
 
 
 class LinuxMirrorEngines:
-    """Forwards each call to the engine that the mirror uses in this boot, not that in its spec."""
+    """Forwards each call to the engine that currently runs the mirror, even if the spec differs."""
 
     def __init__(
         self, run_directory: Path, cluster_key: Path | None, boot: str, pki: Path | None = None
@@ -32,7 +32,9 @@ class LinuxMirrorEngines:
         if running is not wanted:
             view = await running.view(plan.name)
             if view is not None and view.serves:
-                raise HostError("its other engine is still primary: stop the group first")
+                raise HostError(
+                    "the mirror's previous engine is still primary: stop the group first"
+                )
             await running.quit(plan.name)
         await wanted.ensure(plan)
 

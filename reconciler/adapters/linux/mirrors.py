@@ -37,7 +37,7 @@ EXIT_TAKEN = 3
 
 
 class LinuxMirrors:
-    """The engines in `<run directory>/mirrors/<name>`.
+    """Controls the built-in mirror engines, whose sockets are in `<run directory>/mirrors/<name>`.
 
     `cluster_key` is the file that all servers of the cluster share; the key of each mirror is
     derived from it. `boot` is the id of this server's boot, `pki` the directory of this server's
@@ -145,15 +145,17 @@ class LinuxMirrors:
                     # An earlier engine may still hold the metadata. In that case it is the one that
                     # answers.
                     if child is not None and child.poll() not in (None, EXIT_TAKEN):
-                        raise HostError(f"its engine does not start: {self._last_words(name)}")
+                        raise HostError(
+                            f"the mirror engine failed to start: {self._last_words(name)}"
+                        )
                     await asyncio.sleep(0.01)
         except TimeoutError:
-            how = "does not end" if gone else "does not answer"
-            raise HostError(f"its engine {how}: {self._last_words(name)}") from None
+            how = "did not exit" if gone else "does not answer"
+            raise HostError(f"the mirror engine {how}: {self._last_words(name)}") from None
 
     def _last_words(self, name: str) -> str:
         lines = (_read(self._root / name / "engine.log") or "").strip().splitlines()
-        return lines[-1][:300] if lines else "it left no message"
+        return lines[-1][:300] if lines else "the engine's log is empty"
 
     async def view(self, name: str) -> EngineView | None:
         try:
@@ -214,7 +216,7 @@ class LinuxMirrors:
                         return
                     await asyncio.sleep(0.01)
         except TimeoutError:
-            raise HostError(f"its engine does not end: {self._last_words(name)}") from None
+            raise HostError(f"the mirror engine did not exit: {self._last_words(name)}") from None
 
     async def abort(self, name: str, reason: str) -> None:
         with suppress(_Gone):
@@ -279,7 +281,7 @@ class _Gone(HostError):
     """Raised when no mirror engine listens on the socket."""
 
     def __init__(self) -> None:
-        super().__init__("its engine does not run")
+        super().__init__("the mirror engine is not running")
 
 
 async def _answer(line: json_lines.Stream, found: dict[str, Any], decide: Decide) -> None:

@@ -33,5 +33,10 @@ async def release(timeout_s: float, **request: object) -> str:
     """
     code, output = await run(command(**request), timeout_s, _ENVIRONMENT, limit=OUTPUT_LIMIT)
     if code:
-        raise HostError((output.splitlines() or [f"the release failed with code {code}"])[-1])
+        raise HostError(
+            (
+                output.splitlines()
+                or [f"releasing the disk from other mount namespaces failed with code {code}"]
+            )[-1]
+        )
     return output

@@ -70,7 +70,7 @@ class Link:
 
 
 class RouteSocket:
-    """Requests to the kernel of this network namespace.
+    """Sends rtnetlink requests to the kernel, in this network namespace.
 
     Every call ends within `timeout_s`, and raises `OSError` with the kernel's error number.
     """
@@ -124,7 +124,7 @@ class RouteSocket:
             answers = list(self._ask(kind, REQUEST | _DUMP, body))
             if not any(flags & _DUMP_INTERRUPTED for _, flags, _ in answers):
                 return [(answer, payload) for answer, _, payload in answers]
-        raise OSError(errno.EBUSY, "the list changed while it was read, five times in a row")
+        raise OSError(errno.EBUSY, "the netlink dump was interrupted five times in a row")
 
     def _ask(self, kind: int, flags: int, body: bytes) -> Iterator[tuple[int, int, bytes]]:
         self._sequence = (self._sequence + 1) & 0xFFFFFFFF

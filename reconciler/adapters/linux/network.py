@@ -82,7 +82,7 @@ class LinuxNetwork:
         return await _answer(asyncio.shield(asyncio.wrap_future(listing)))
 
     async def followed_addresses(self) -> tuple[HeldAddress, ...]:
-        """Return the same as `addresses`, but from a cache, for callers that poll often.
+        """Return this server's IP addresses from a cache, for callers that poll often.
 
         The cache is refreshed after each change.
         """
@@ -180,7 +180,7 @@ class LinuxNetwork:
 
     def _listen(self) -> None:
         if self._is_closed:  # a waiter would leave an open socket behind
-            raise HostError("this network is closed")
+            raise HostError("the agent's network adapter is closed")
         if self._notices is not None:
             return
         try:
@@ -225,7 +225,7 @@ class LinuxNetwork:
         return found
 
     def _has_notice(self) -> bool:
-        """Return whether the kernel has reported a change that was not read yet."""
+        """Return whether an unread netlink notification of a link or address change is waiting."""
         poller = select.poll()
         if self._notices is not None:
             poller.register(self._notices, select.POLLIN)
@@ -275,7 +275,9 @@ class LinuxNetwork:
             raise
         if not permit.is_valid():
             self._remove(held)
-            raise PermitExpired(f"permit for epoch {permit.epoch} ended while adding the address")
+            raise PermitExpired(
+                f"the permit for epoch {permit.epoch} expired while adding the address"
+            )
 
     def _remove(self, held: HeldAddress) -> None:
         index = self._index(held.interface)
@@ -309,7 +311,7 @@ async def _answer(request: Awaitable[_T]) -> _T:
         async with awake_timeout(REQUEST_TIMEOUT_S):
             return await request
     except TimeoutError:
-        raise HostError("the kernel's routing table did not answer in time") from None
+        raise HostError("a netlink request to the kernel timed out") from None
     except OSError as error:
         raise HostError(f"rtnetlink: {error.strerror or error}") from error
 

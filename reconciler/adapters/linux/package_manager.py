@@ -36,7 +36,7 @@ class PackageStops:
         self._deadlines: dict[str, float] = {}
 
     async def upgrade(self, unit: str, stopped_wall: float) -> Upgrade:
-        """Return the state of the upgrade that stopped the unit at that time."""
+        """Return the state of the package upgrade, if any, that caused this stop of the unit."""
         at, found = self._stops.get(unit, (None, Upgrade.NONE))
         if at == stopped_wall and found is not Upgrade.RUNNING:
             return found

@@ -80,7 +80,7 @@ class _Process:
         self._writer = writer
         self.failure = ProbeUnavailable("the probe process ended")
         self._asked: dict[int, asyncio.Future[Sample]] = {}
-        self._reading = asyncio.create_task(self._read(reader), name="answers of probes")
+        self._reading = asyncio.create_task(self._read(reader), name="probe-result-reader")
 
     @classmethod
     async def start(cls) -> "_Process":
@@ -182,7 +182,7 @@ def _clear_away() -> None:
 
 
 def _is_working_holder(pid: str) -> bool:
-    """Return whether this is a supervisor that will end its command itself.
+    """Return whether the process is a live supervisor, which will terminate its own command.
 
     It may belong to another probe process in the same cgroup.
     """

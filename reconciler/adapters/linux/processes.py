@@ -1,4 +1,4 @@
-"""Finds and ends processes that no runner supervises (`ports.processes.Processes`)."""
+"""Finds and terminates processes that the agent does not supervise (`ports.processes`)."""
 
 import asyncio
 import os
@@ -38,7 +38,7 @@ _Table = dict[bytes, list[tuple[Path, list[bytes]]]]
 
 @dataclass(frozen=True, slots=True)
 class Outside:
-    """The processes and containers of a resource that run outside its runner's cgroup."""
+    """The processes and containers of a resource that run outside its supervisor's cgroup."""
 
     processes: tuple[FoundProcess, ...] = ()
     cgroups: tuple[str, ...] = ()
@@ -68,7 +68,7 @@ class LinuxProcesses:
         self._tracked = {path.stem: _read(path) for path in json_files(self._directory)}
 
     async def outside(self, records: Sequence[Record]) -> list[tuple[str, Outside]]:
-        """Return, by resource, the processes and containers outside these runners' cgroups.
+        """Return each resource's processes and containers that are outside its supervisor's cgroup.
 
         The kill list must include them in addition to the cgroups.
         """
@@ -116,7 +116,7 @@ class LinuxProcesses:
         return was_killed
 
     def _own(self, resource: str, footprint: Footprint) -> Footprint:
-        """Return the footprint without the containers that belong to other resources.
+        """Return a resource's process description without the containers of other resources.
 
         Groups with anti-affinity may use the same container name.
         """

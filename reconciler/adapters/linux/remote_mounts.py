@@ -21,13 +21,13 @@ _ENVIRONMENT = {
     "PYTHONPATH": children.SOURCE_ROOT,
 }
 _DEAD = (os.strerror(errno.ENOTCONN), os.strerror(errno.ESTALE))
-_COPIES_STAY = "its copies in other mount namespaces do not go away"
+_COPIES_STAY = "the file system is still mounted in other mount namespaces"
 _UMOUNT = ("umount", "--no-canonicalize", "--internal-only")
 """Without these options, umount contacts the file server, which may be gone."""
 
 
 class LinuxRemoteMounts:
-    """The remote mounts of this server.
+    """Mounts and unmounts network and FUSE file systems on this server.
 
     `_asking` holds at most one query for each directory, so that hanging queries do not pile up.
 
@@ -54,7 +54,7 @@ class LinuxRemoteMounts:
             if code:
                 raise failed(f"{directory} cannot be created", output)
         if output != directory:  # the mount table would have it under the other name
-            raise HostError(f"{directory} leads through a symbolic link: write {output}")
+            raise HostError(f"{directory} contains a symbolic link: specify {output}")
 
     async def ask(self, directory: str, timeout_s: float) -> tuple[MountAnswer, str]:
         asking = self._asking.get(directory)
@@ -82,7 +82,9 @@ class LinuxRemoteMounts:
             if self.mounted(directory) is not None:
                 await self._step((*_UMOUNT, option, directory), limit_s * 0.1)
         if self.mounted(directory) is not None:
-            raise HostError(f"{directory} is still mounted: {problem or 'it has several mounts'}")
+            raise HostError(
+                f"{directory} is still mounted: {problem or 'several mounts are stacked on it'}"
+            )
         return problem
 
     def remember(self, directory: str) -> None:
@@ -143,10 +145,10 @@ class LinuxRemoteMounts:
         # The kernel takes a mount out of the table before it writes back, so flush first. A dead
         # mount fails at once, and can write nothing later.
         if await self._step(("sync", "--file-system", directory), limit_s * 0.7) is None:
-            return "its server does not answer"
+            return "the file server does not answer"
         ended = await self._step((*_UMOUNT, directory), limit_s * 0.3)
         if ended is None:
-            return "umount does not end"
+            return "umount timed out"
         return ended[1] if ended[0] and self.mounted(directory) is not None else ""
 
     async def _step(self, command: Sequence[str], limit_s: float) -> tuple[int, str] | None:

@@ -272,7 +272,7 @@ class LinuxResourceAgents:
         if not stat.S_ISREG(found.st_mode) or not os.access(path, os.X_OK):
             raise HostError(f"{path} is not a program")
         if found.st_uid != 0 or found.st_mode & (stat.S_IWGRP | stat.S_IWOTH):
-            raise HostError(f"{path} must belong to root, and only root may write it")
+            raise HostError(f"{path} must be owned by root, and writable only by root")
         return path
 
     # -- what monitors said ------------------------------------------------------------------------
@@ -307,8 +307,8 @@ def _hint(path: Path) -> str:
     try:
         near = nearest(path.name, [each.name for each in path.parent.iterdir()])
     except OSError:
-        return f": there is no {path.parent}; the package is called resource-agents"
-    return near or f": there is no {path}"
+        return f": {path.parent} does not exist; install the package resource-agents"
+    return near or f": {path} does not exist"
 
 
 def _read(parameter: str, source: SecretSource) -> str:

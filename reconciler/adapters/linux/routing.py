@@ -78,11 +78,11 @@ async def _connected(path: str, limit_s: float | None = ANSWER_S) -> AsyncIterat
     except TimeoutError:
         raise HostError(f"{who} does not answer within {ANSWER_S:g} s") from None
     except (FileNotFoundError, ConnectionRefusedError):
-        raise _NotRunning(f"{who} does not run") from None
+        raise _NotRunning(f"{who} is not running") from None
     except (ConnectionError, asyncio.IncompleteReadError):
-        raise HostError(f"{who} ended before it had answered") from None
+        raise HostError(f"{who} closed the connection without answering") from None
     except (OSError, ValueError, asyncio.LimitOverrunError) as error:
-        raise HostError(f"{who} cannot be asked: {error}") from error
+        raise HostError(f"{who} cannot be queried: {error}") from error
 
 
 async def _closed(path: str) -> None:
@@ -99,7 +99,7 @@ async def _bird_sessions(streams: Streams) -> dict[str, str]:
     """Return the type of each working BIRD protocol, by the protocol's name."""
     greeting = re.match(r"BIRD v?((\d+)\S*)", (await _bird_reply(streams[0]))[0])
     if greeting is None:
-        raise ValueError("it is not BIRD")
+        raise ValueError("the daemon on this socket is not BIRD")
     if int(greeting[2]) < OLDEST_BIRD:
         raise HostError(f"BIRD {greeting[1]} is too old: version {OLDEST_BIRD} or newer is needed")
     rows = (line.split() for line in await _ask_bird(streams, "show protocols"))

@@ -40,7 +40,7 @@ STOP_MARGIN_S = tree.KILL_LIMIT_S + 2.0
 
 
 class LinuxRunners:
-    """The runners of one agent, in `<run directory>/runners/<name>`."""
+    """Manages the process supervisors, whose state is in `<run directory>/runners/<name>`."""
 
     def __init__(self, run_directory: Path) -> None:
         self._root = run_directory / "runners"
@@ -58,14 +58,16 @@ class LinuxRunners:
         self._fork_server.close()
 
     def names(self) -> tuple[str, ...]:
-        """Return the names of all recorded runners.
+        """Return the names of all process supervisors that have a state file.
 
         Raises `HostError` if they cannot be read now.
         """
         try:
             return tuple(n for n in self._places() if is_there(self._root / n / records.RECORD))
         except OSError as error:
-            raise HostError(f"the records of runners are not readable: {error}") from error
+            raise HostError(
+                f"the state files of the process supervisors cannot be read: {error}"
+            ) from error
 
     def _places(self) -> list[str]:
         try:
@@ -74,10 +76,12 @@ class LinuxRunners:
         except FileNotFoundError:
             return []
         except OSError as error:  # out of descriptors
-            raise HostError(f"the records of runners are not readable: {error}") from error
+            raise HostError(
+                f"the state files of the process supervisors cannot be read: {error}"
+            ) from error
 
     def recorded(self) -> tuple[records.Record, ...]:
-        """Return the records of all workloads. Even an exited one may have left processes."""
+        """Return the saved state of all workloads. Even an exited one may have left processes."""
         found = (self._read(name) for name in self._places())
         return tuple(r for r in found if r is not None)
 
@@ -125,7 +129,7 @@ class LinuxRunners:
     async def _launch(self, name: str, workload: Workload, permit: Permit) -> None:
         await self._settled(name)
         if self._read(name) is not None:
-            raise HostError(f"a runner of {name} already exists")
+            raise HostError(f"{name} already has a process supervisor")
         permit.check()
         starting = asyncio.create_task(self._start(name, workload, permit))
         self._starting[name] = starting
@@ -141,7 +145,7 @@ class LinuxRunners:
             done.exception()  # the caller gets the exception, unless it gave up
 
     async def _settled(self, name: str) -> None:
-        """Wait until no start of this runner is in progress. A start never hangs forever."""
+        """Wait until no start of this supervisor is in progress. A start never hangs forever."""
         while name in self._starting:
             await asyncio.wait({self._starting[name]})
 
@@ -153,7 +157,7 @@ class LinuxRunners:
                     await self._go_or_die(line, permit)
         except TimeoutError:
             self._fork_server.replace(generation)  # the fork server may be what hangs
-            raise HostError("the runner did not answer in time") from None
+            raise HostError("the process supervisor did not answer in time") from None
         finally:
             self._tell(name)
         if not permit.for_start_only and not permit.is_valid():
@@ -164,7 +168,9 @@ class LinuxRunners:
                 await asyncio.to_thread(self._kill, record)
             else:
                 await self._stop(name, permit.epoch, StopPlan(grace_s=0.0))
-            raise PermitExpired(f"permit for epoch {permit.epoch} ended while starting {name}")
+            raise PermitExpired(
+                f"the permit for epoch {permit.epoch} expired while starting {name}"
+            )
 
     async def _ready(self, job: dict[str, Any]) -> Line:
         """Return a connection to a new supervisor that has accepted the job.
@@ -350,7 +356,7 @@ class LinuxRunners:
             time.sleep(KILL_BACKOFF_S)
 
     def _read(self, name: str) -> records.Record | None:
-        """Return a runner's record, or None if it has none.
+        """Return a process supervisor's saved state, or None if it has none.
 
         The record is cached until its file is replaced, because all records are read every second.
         """
@@ -365,7 +371,9 @@ class LinuxRunners:
             self._records.pop(name, None)
             return None
         except (ValueError, OSError) as error:
-            raise HostError(f"the record of {name}'s runner is not readable: {error}") from error
+            raise HostError(
+                f"the supervisor state file of {name} cannot be read: {error}"
+            ) from error
 
     def _job(self, name: str, workload: Workload, epoch: int) -> dict[str, Any]:
         directory = self._root / name

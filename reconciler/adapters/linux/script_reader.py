@@ -61,5 +61,5 @@ def _text(path: str) -> str | None:
         if b"\0" in head:
             return None
         if found.st_size > MAX_BYTES:
-            raise OSError(0, f"it is larger than {MAX_BYTES} bytes")
+            raise OSError(0, f"the script is larger than {MAX_BYTES} bytes")
         return (head + file.read(MAX_BYTES)).decode(errors="replace")

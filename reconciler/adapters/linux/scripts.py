@@ -48,7 +48,7 @@ class LinuxScripts:
         except OSError as error:
             reason = (error.strerror or str(error)).lower()
             raise HostError(
-                f"its script cannot be written to {self._directory}: {reason}"
+                f"the inline script cannot be written to {self._directory}: {reason}"
             ) from error
         return str(path)
 

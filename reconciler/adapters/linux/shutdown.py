@@ -23,6 +23,6 @@ async def shut_down(machine: Machine, reboot: bool) -> None:
     if has_systemd:
         return
     try:
-        await (machine.reset if reboot else machine.power_off)("an operator asked for it")
+        await (machine.reset if reboot else machine.power_off)("an operator requested the shutdown")
     except ResetRefused as error:
         raise HostError(str(error)) from error

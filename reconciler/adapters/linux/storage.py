@@ -19,7 +19,7 @@ _UNREAL = ("loop", "ram", "zram", "sr", "fd")
 _NOT_DISKS = {"block", "bus", "char", "cpu", "dri", "fd", "hugepages", "input", "mqueue", "net"}
 _NOT_DISKS |= {"pts", "shm", "snd", "vfio"}
 _FOREIGN = {
-    "LVM2_member": "a physical volume of LVM",
+    "LVM2_member": "an LVM physical volume",
     "linux_raid_member": "part of a RAID array",
     "crypto_LUKS": "an encrypted device",
     "swap": "swap space",

@@ -104,7 +104,7 @@ class SystemdBus:
             raise Unreachable(f"systemd did not answer within {timeout_s:g} s ({member})") from None
 
     async def get(self, path: str, interface: str) -> dict[str, Any]:
-        """Return the properties of one interface. `interface` is short, such as "Unit"."""
+        """Return a systemd object's D-Bus properties. `interface` is short, such as "Unit"."""
         full = f"{SYSTEMD}.{interface}"
         (found,) = await self.call("GetAll", "s", full, path=path, interface=PROPERTIES)
         return {name: value.value for name, value in found.items()}

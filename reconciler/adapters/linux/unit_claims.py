@@ -1,4 +1,4 @@
-"""The files below /run with which a resource claims systemd units.
+"""Manages the files in /run that mark systemd units as controlled by a resource.
 
 The drop-in stops systemd from restarting the unit, and passes the cluster's variables to it. The
 claim tells the next agent of this boot which resource started the unit, and at which epoch. The
@@ -24,7 +24,7 @@ _TIMEOUT_VARIABLE = "CLUSTER_TIMEOUT_"
 
 
 class UnitClaims:
-    """The claims in `directory`, and the drop-ins in `units`. Every method raises `HostError`."""
+    """Manages claim files in `directory` and drop-ins in `units`. Methods raise `HostError`."""
 
     def __init__(self, directory: Path, units: Path) -> None:
         self._directory, self._units = directory, units
@@ -43,7 +43,7 @@ class UnitClaims:
                     float(known.get("stop_s", DEFAULT_STOP_S)),
                 )
             except (KeyError, TypeError, ValueError):
-                text = f"{path} cannot be read: which unit runs for {path.stem} is not known"
+                text = f"{path} cannot be read, so the systemd unit of {path.stem} is unknown"
                 raise HostError(text) from None
         return found
 
@@ -69,7 +69,7 @@ class UnitClaims:
             raise _not_noted(error) from error
 
     def drop(self, resource: str) -> UnitClaim | None:
-        """Remove all files of a resource, and return its claim."""
+        """Remove a resource's claim file and systemd drop-ins, and return the claim."""
         claim = self.all().get(resource)
         try:
             # Keep the directories: systemd rescans all unit paths when one is created or removed.
@@ -81,7 +81,7 @@ class UnitClaims:
             self.variables(resource).unlink(missing_ok=True)
             (self._directory / f"{resource}.json").unlink(missing_ok=True)
         except OSError as error:
-            raise HostError(f"the claim cannot be removed: {error.strerror}") from error
+            raise HostError(f"the unit's claim file cannot be removed: {error.strerror}") from error
         return claim
 
     def variables(self, resource: str) -> Path:
@@ -205,7 +205,7 @@ def _write(path: Path, text: str) -> bool:
 
 
 def _not_noted(error: OSError) -> HostError:
-    return HostError(f"the claim of the unit cannot be saved: {error.strerror} ({error.filename})")
+    return HostError(f"the unit's claim file cannot be saved: {error.strerror} ({error.filename})")
 
 
 def _environment_file(variables: Mapping[str, str]) -> str:

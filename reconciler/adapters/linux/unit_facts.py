@@ -24,17 +24,17 @@ _STOPPING = ("stop", "restart", "try-restart")
 _DOWN = ("inactive", "failed")
 _KILLED, _DUMPED = 2, 3  # CLD_KILLED and CLD_DUMPED of waitid(2)
 _RESULTS = {
-    "timeout": "exceeded its own timeout",
-    "watchdog": "did not answer its watchdog in time",
+    "timeout": "exceeded its systemd timeout",
+    "watchdog": "missed its systemd watchdog deadline",
     "oom-kill": "was killed because it used too much memory",
-    "start-limit-hit": "was started too often",
+    "start-limit-hit": "hit systemd's start rate limit",
     "resources": "could not be started: a file or other resource that it needs is missing",
     "protocol": "did not tell systemd that it was ready",
 }
 
 
 def state_of(active: str, job: str) -> UnitState:
-    """Return the state for an ActiveState, and the type of the unit's job ("" for none)."""
+    """Map systemd's ActiveState and the unit's pending job type ("" for none) to a `UnitState`."""
     if active in _DOWN:
         return UnitState.BUSY if job in ("start", "restart") else UnitState.INACTIVE
     if active in ("active", "reloading", "refreshing") and job not in _STOPPING:
@@ -65,7 +65,7 @@ def was_killed(facts: Mapping[str, Any]) -> bool:
 
 
 def ended_with(need: Mapping[str, Any], facts: Mapping[str, Any]) -> bool:
-    """Return whether the required unit `need` ended when the unit in `facts` was stopped.
+    """Return whether the required unit `need` stopped at the same time as the unit in `facts`.
 
     Return False if the required unit had finished long before, as a setup script does.
     """

@@ -22,7 +22,7 @@ MAX_EXTENDED_S = 86400.0
 
 
 class UnitJobs:
-    """The jobs and signals on one connection to the D-Bus at `address`."""
+    """Tracks systemd's jobs and unit signals over one connection to the D-Bus at `address`."""
 
     def __init__(self, address: str) -> None:
         self.bus = SystemdBus(address, self._heard, self._wake_all)
@@ -61,7 +61,7 @@ class UnitJobs:
         return self._results.pop(job)
 
     async def _is_queued(self, unit: str, job: str) -> bool:
-        """Return whether systemd still works on the job, or cannot be asked."""
+        """Return True if systemd still has the job queued, or if systemd cannot be queried."""
         try:
             ((found,),) = await self.bus.call("ListUnitsByNames", "as", [unit])
         except HostError:

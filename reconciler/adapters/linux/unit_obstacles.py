@@ -24,7 +24,7 @@ _STARTERS = ("RequiredBy", "WantedBy", "BoundBy", "TriggeredBy")
 
 
 async def find_obstacle(bus: SystemdBus, root: Path, unit: str) -> UnitObstacle | None:
-    """Return the most serious obstacle, or None. `root` is the server's root directory."""
+    """Return why the cluster cannot manage a unit, or None. `root` is the root directory."""
     facts = await read_unit(bus, unit)
     if facts["LoadState"] == "not-found":
         names = await asyncio.to_thread(_services, root)

@@ -22,7 +22,7 @@ _NOT_EXECUTED = range(200, 244)
 
 
 class UnitRunners:
-    """The programs that run in their own transient unit."""
+    """Runs each program in its own transient systemd unit."""
 
     def __init__(self, units: LinuxUnits) -> None:
         self._units = units
@@ -144,7 +144,7 @@ def _state_of(facts: Mapping[str, Any]) -> RunnerState:
 
 
 def _exit_code(facts: Mapping[str, Any]) -> int | None:
-    """Return the exit code, negative for a signal, or None if it is not known or still runs."""
+    """Return the program's exit code (negative for a signal), or None if it has none yet."""
     match facts["ExecMainCode"]:
         case 1:  # CLD_EXITED of waitid(2); the others are CLD_KILLED and CLD_DUMPED
             return int(facts["ExecMainStatus"])
@@ -161,7 +161,7 @@ def _properties(workload: Workload, variables: str) -> list[tuple[str, Variant]]
     """
     command = list(workload.command)
     found = [
-        ("Description", Variant("s", "Program of the cluster")),
+        ("Description", Variant("s", "Program managed by clusterctl")),
         ("Type", Variant("s", "exec")),
         ("ExecStartEx", Variant("a(sasas)", [[command[0], command, ["no-env-expand"]]])),
         ("EnvironmentFiles", Variant("a(sb)", [[variables, False]])),

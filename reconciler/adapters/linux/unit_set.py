@@ -47,7 +47,7 @@ class UnitSet:
 
     @property
     def running(self) -> list[str]:
-        """The units that are not down, or that have a job."""
+        """The service's units that are not stopped, or that have a pending systemd job."""
         return [
             name
             for name, facts in self.facts.items()
@@ -64,7 +64,7 @@ class UnitSet:
 
     @property
     def workers(self) -> list[str]:
-        """The long-running members of an umbrella unit."""
+        """The long-running member units of a service whose main unit has no process itself."""
         return [
             name
             for name in (self.members if self.is_umbrella else ())
@@ -91,7 +91,7 @@ class UnitSet:
         return str(facts["ControlGroup"]) or cgroup_below(facts["Slice"], name)
 
     def timeout(self, action: Action) -> float:
-        """Return the longest timeout of the units."""
+        """Return the longest systemd timeout among the service's units."""
         found = [_timeout(self.facts[name], action) for name in self.facts if self.cgroup(name)]
         return max(UNLIMITED_S if math.isinf(seconds) else seconds for seconds in found)
 

@@ -56,7 +56,7 @@ class UnitStop:
                 if was_killed(units.facts[name]) and not was_killed(before.facts[name]):
                     self.killed.add(name)
         if units.running:
-            raise HostError(f"{units.running[0]} was started again while it was stopped")
+            raise HostError(f"{units.running[0]} was restarted while it was being stopped")
         for name in units.facts:
             await self._end_leftovers(name, self._directory(units.cgroup(name)))
 
@@ -82,7 +82,7 @@ class UnitStop:
             await asyncio.wait({stopping}, timeout=1.0)
             if stopping.done():
                 return
-        raise HostError(f"{units.root} does not end, although it was killed")
+        raise HostError(f"{units.root} is still running after SIGKILL")
 
     async def _stop_in_order(self, units: UnitSet) -> None:
         # Triggers are asked first but awaited last: systemd closes a socket after its service.
@@ -175,7 +175,7 @@ def processes_in(place: str) -> set[int]:
     try:
         return cgroup.members(place)
     except OSError as error:
-        raise HostError(f"the processes in {place} cannot be seen: {error.strerror}") from error
+        raise HostError(f"the processes in {place} cannot be listed: {error.strerror}") from error
 
 
 async def _end_all_in(place: str, unit: str) -> None:
@@ -188,5 +188,5 @@ async def _end_all_in(place: str, unit: str) -> None:
                     os.kill(pid, 9)
         if (looks := looks - 1) < 0:
             named = ", ".join(map(str, sorted(pids)))
-            raise HostError(f"processes of {unit} do not end: {named}")
+            raise HostError(f"processes of {unit} do not exit: {named}")
         await asyncio.sleep(_POLL_INTERVAL_S)

@@ -70,7 +70,7 @@ class SystemdPlaces:
 
 
 class LinuxUnits:
-    """The units of this server. The connection to systemd is opened on first use."""
+    """Controls this server's systemd units. The connection to systemd is opened on first use."""
 
     def __init__(self, run_directory: Path, places: SystemdPlaces | None = None) -> None:
         self._places = places or SystemdPlaces()
@@ -165,7 +165,7 @@ class LinuxUnits:
         if view.state is not UnitState.ACTIVE:
             return view
         if self._claims.is_blocked(unit):
-            return UnitView(UnitState.INACTIVE, ended="was killed by the dead-man")
+            return UnitView(UnitState.INACTIVE, ended="was killed by the dead-man timer")
         found = [
             replace(await self._look_at_one(name, is_member=True), member=name)
             for name in self._watched(unit)
@@ -258,7 +258,7 @@ class LinuxUnits:
         if not (had_job and was_asked_to_stop(facts)):
             return replace(view, ended=ended(facts))
         if missing := await self._missing_need(facts):
-            return replace(view, ended=f"was stopped with {missing}")
+            return replace(view, ended=f"stopped because it requires {missing}")
         return replace(view, by_hand=True)
 
     async def _upgrade(self, unit: str, facts: Mapping[str, Any]) -> Upgrade:
@@ -309,7 +309,7 @@ class LinuxUnits:
                     return
 
     async def facts(self, unit: str) -> dict[str, Any]:
-        """Return everything that systemd knows of a service."""
+        """Return the systemd properties of a service."""
         return await read_unit(self._bus, unit)
 
     async def signal(self, unit: str, number: int, whom: str = "main") -> None:
@@ -506,7 +506,7 @@ class LinuxUnits:
                     await self._bus.call("Reload", timeout_s=RELOAD_TIMEOUT_S)
                     units = await self._set(units.root)
         if units.root in self._claims.unapplied(resource, units, timeouts):
-            raise HostError(f"systemd does not apply {self._claims.drop_in(units.root)}")
+            raise HostError(f"systemd did not load the drop-in {self._claims.drop_in(units.root)}")
         return units
 
     async def _why_not_started(self, unit: str, result: str, limit_s: float) -> str:
@@ -516,7 +516,7 @@ class LinuxUnits:
             case "dependency":
                 return "was not started: a unit that it needs failed"
             case "canceled":
-                return "was not started: somebody cancelled it"
+                return "was not started: its systemd job was cancelled"
             case "skipped" | "assert":
                 return "was not started: a condition in its unit file is not met"
             case "timeout":

@@ -45,7 +45,7 @@ QEMUs then break the connection, because they send and receive in two threads.""
 
 
 class LinuxVirtualMachines:
-    """The machines of one agent, each with a directory `<run directory>/machines/<name>`.
+    """Controls this server's QEMU machines, whose sockets are in `<run directory>/machines/<name>`.
 
     `pki` is the directory of this server's certificates.
     """
@@ -129,7 +129,7 @@ class LinuxVirtualMachines:
     def _copy_certificates(self, directory: Path, end: str, machine: Path) -> None:
         """Copy the certificates under the names that QEMU expects, readable only by its user."""
         if self._pki is None:
-            raise HostError("there are no certificates to encrypt the copy with")
+            raise HostError("there are no certificates to encrypt the migration with")
         shutil.rmtree(directory, ignore_errors=True)
         directory.mkdir(mode=0o700)
         user = machine.stat()
@@ -246,7 +246,7 @@ class _Gone(HostError):
     """Raised when no QEMU listens on the socket."""
 
     def __init__(self) -> None:
-        super().__init__("its QEMU does not run")
+        super().__init__("the virtual machine's QEMU process is not running")
 
 
 class _Line(json_lines.Stream):

@@ -42,7 +42,7 @@ _MADE = {
 
 
 class LinuxVolumes:
-    """The devices and mounts of this server.
+    """Manages the loop devices and mounts of this server.
 
     `_held` keeps each new loop device open until it is mounted. Otherwise it would detach itself at
     once.
@@ -76,7 +76,9 @@ class LinuxVolumes:
         except BlockingIOError as error:
             raise HostError(f"{file} is still in use through another loop device") from error
         except OSError as error:
-            raise HostError(f"no loop device for {file}: {error.strerror}") from error
+            raise HostError(
+                f"{file} cannot be attached to a loop device: {error.strerror}"
+            ) from error
         return self._held[file][0]
 
     async def detach(self, file: str) -> None:
@@ -104,9 +106,9 @@ class LinuxVolumes:
     async def make_file_system(self, device: str, system: FileSystem, permit: Permit) -> None:
         kind, limit = system.kind, system.mount_timeout_s
         if kind not in _MADE:
-            raise HostError(f"{kind} cannot be created here, only {', '.join(sorted(_MADE))}")
+            raise HostError(f"{kind} cannot be created; supported: {', '.join(sorted(_MADE))}")
         if not await self.is_blank(device):
-            raise HostError(f"{device} is not blank: no file system is made on it")
+            raise HostError(f"{device} is not blank, so it is not formatted")
         permit.check()
         code, output = await run([*_MADE[kind], device], limit, limit=OUTPUT_LIMIT)
         if code:
@@ -133,7 +135,7 @@ class LinuxVolumes:
         if (real := await _looked(_elsewhere, directory)) is not None:
             # The kernel lists the mount only under its real path, so it would not be found under
             # this one.
-            raise HostError(f"{directory} leads through a symbolic link: write {real}")
+            raise HostError(f"{directory} contains a symbolic link: specify {real}")
         try:
             await _mount(device, directory, file_system, permit)
         except HostError as error:

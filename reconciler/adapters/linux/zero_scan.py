@@ -19,7 +19,7 @@ CLOSE_S = 2.0
 
 
 async def scan(disk: str, begin: int, end: int | None) -> Scanned:
-    """Scan the next part of the range. Raises `HostError`."""
+    """Scan the next part of a disk range for nonzero bytes. Raises `HostError`."""
     step = asyncio.ensure_future(asyncio.to_thread(_step, disk, begin, end))
     step.add_done_callback(lambda done: done.cancelled() or done.exception())
     try:
@@ -40,7 +40,7 @@ def _step(path: str, begin: int, end: int | None) -> Scanned:
     deadline = time.monotonic() + STEP_S
     with closing(_Uncached(path)) as disk:
         if end is not None and end > disk.size:
-            raise OSError(errno.EIO, f"it ends before byte {end}")
+            raise OSError(errno.EIO, f"the disk ends before byte {end}")
         found = BlankScan(disk.size if end is None else end, begin)
         found.advance(disk, MIB)
         while not found.is_finished and time.monotonic() < deadline:

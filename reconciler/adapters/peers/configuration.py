@@ -1,4 +1,4 @@
-"""What the agent sends to its heartbeat daemon: paths, timing, keys, and the kill list."""
+"""Builds the agent's messages to its heartbeat daemon: paths, timing, keys and the kill list."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field

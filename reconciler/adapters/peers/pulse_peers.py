@@ -130,7 +130,7 @@ class PulsePeers:
     # -- the port -------------------------------------------------------------------------------
 
     def view(self) -> PeersView:
-        """Return the heartbeat daemon's latest view of the peers, with a fresh `pulse_alive`."""
+        """Return the daemon's latest view of the peers, and whether the daemon is alive now."""
         alive, paused = self._is_alive(), self._status.paused
         if (alive, paused) != (self._view.pulse_alive, self._view.paused):
             self._view = replace(self._view, pulse_alive=alive, paused=paused)
@@ -148,7 +148,7 @@ class PulsePeers:
         self._returned = self._generation
 
     def report(self, *, store: str, proven_at: float | None, generation: int = 0) -> None:
-        """Report the state of the store; see `ports.peers.Peers.report`.
+        """Send the store session's state to the heartbeat daemon; see `ports.peers.Peers.report`.
 
         Call this at each renewal, and at least once a second.
         """
@@ -217,7 +217,7 @@ class PulsePeers:
         return self._lent.take()
 
     def hold(self, wanted: bool) -> None:
-        """See `ports.peers.Peers.hold`. This is repeated after each reconnect."""
+        """Send `ports.peers.Peers.hold` to the daemon. This is repeated after each reconnect."""
         self._hold = wanted
         self._send({"op": "hold", "hold": wanted})
 
@@ -458,7 +458,7 @@ class PulsePeers:
         if not settled or self._armed_as == before:
             return
         if not timeout:
-            self._emit("watchdog_failed", error="it reports no timeout and cannot be disarmed")
+            self._emit("watchdog_failed", error="the device has no timeout and cannot be disarmed")
             return
         self._emit("watchdog_armed", timeout_s=timeout)
         if asked + 1 <= timeout:

@@ -55,7 +55,7 @@ def try_connect(path: Path) -> socket.socket:
 
 
 def is_running(pid: int) -> bool:
-    """Return False once the process is gone or a zombie."""
+    """Return whether the process exists and is not a zombie."""
     try:
         stat = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8", errors="replace")
     except (FileNotFoundError, ProcessLookupError):

@@ -11,7 +11,7 @@ from reconciler.mirror.header import Header
 
 
 class Meeting(StrEnum):
-    """The outcome when two sides connect.
+    """The kind of resync, or the refusal, that results when the two sides of a mirror connect.
 
     DIFFERENCE    copy the blocks that either side has marked
     FULL          copy everything
@@ -33,7 +33,7 @@ class Meeting(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """An outcome, with its reason in a few words."""
+    """The decision about a resync, with a short reason."""
 
     meeting: Meeting
     reason: str
@@ -50,15 +50,15 @@ def compare(source: Header, target: Header, epoch: int) -> Verdict:
     if target.fresh:
         return Verdict(Meeting.FULL, "the other side was never initialised")
     if target.current == source.current or target.current in source.bases:
-        return Verdict(Meeting.DIFFERENCE, "both sides have tracked the changed blocks")
+        return Verdict(Meeting.DIFFERENCE, "both sides have a bitmap of the changed blocks")
     if target.discard:
         if set(source.bases) & set(target.bases):
-            return Verdict(Meeting.DIFFERENCE, "discarded; both sides differ from a common base")
-        return Verdict(Meeting.FULL, "discarded by an operator")
+            return Verdict(Meeting.DIFFERENCE, "an operator discarded the secondary's changes")
+        return Verdict(Meeting.FULL, "an operator discarded the secondary's data")
     if source.current in (*target.bases, *target.history):
         return Verdict(Meeting.STALE, "the other side has newer data")
     if target.current in source.history:
-        return Verdict(Meeting.FULL, "it is too far behind for a partial copy")
+        return Verdict(Meeting.FULL, "the secondary is too far behind for a partial resync")
     return Verdict(
         Meeting.SPLIT,
         "both sides have data that the other one lacks; an operator must discard one of them",
@@ -69,11 +69,12 @@ def _misfit(source: Header, target: Header, epoch: int) -> Verdict | None:
     if target.resource != source.resource:
         return Verdict(Meeting.REFUSED, f"it mirrors {target.resource}")
     if target.floor > epoch:
-        return Verdict(Meeting.STALE, f"it has already seen epoch {target.floor}")
+        return Verdict(Meeting.STALE, f"the other side has seen the newer epoch {target.floor}")
     if target.isolated:
-        return Verdict(Meeting.REFUSED, "it is isolated")
+        return Verdict(Meeting.REFUSED, "the other side is isolated as a snapshot")
     if target.size < source.size:
         return Verdict(
-            Meeting.REFUSED, f"its data has {target.size} bytes, this side has {source.size}"
+            Meeting.REFUSED,
+            f"the other side has {target.size} bytes, but this side has {source.size}",
         )
     return None

@@ -1,4 +1,4 @@
-"""Decides whether a side may be promoted, from its header and `run/mirrors/<resource>`.
+"""Decides whether a mirror side may become primary, from its header and the store's record.
 
 The agent calls this before it commits a new generation; the simulator does too.
 """
@@ -36,17 +36,21 @@ def why_not(
     if header.isolated:
         return "this side is isolated as a snapshot"
     if not header.consistent:
-        return "this side is the unfinished target of a copy"
+        return "a resync to this side has not finished"
     if current is None:
-        return None if header.fresh else "no record says which side of the mirror is current"
+        return (
+            None
+            if header.fresh
+            else "the store has no record of which side of the mirror is up to date"
+        )
     if current.epoch >> STORE_COUNTER_BITS < epoch >> STORE_COUNTER_BITS:
-        return "which side is current is unknown since the store was restored from a backup"
+        return "the store was restored from a backup, so it is unknown which side is up to date"
     if server not in current.servers:
         return f"only {' and '.join(current.servers)} has all acknowledged data"
     if current.generation not in (header.current, *header.pending):
-        return "this side holds another generation of data than the one that is current"
+        return "this side does not hold the current generation of the data"
     if order_is_lost(header, boot):
-        return "this side lost power while it followed an asynchronous mirror"
+        return "this side lost power while it was an asynchronous secondary"
     return None
 
 

@@ -88,7 +88,7 @@ def test_a_member_that_is_away_is_named_and_a_stranger_is_refused(
     path = context(tmp_path, small, small.admin)
     away = clusterctl(path, "store", "repair", "--anyway")
     assert away.returncode != 0
-    assert "m3 does not answer, and all members must" in away.stderr
+    assert "m3 does not answer, but the repair needs all members" in away.stderr
     small.members[2].start()
     asyncio.run(small.ready())
     small.etcdctl("role", "add", "reader")

@@ -64,7 +64,7 @@ async def test_a_file_system_that_lost_its_beginning_is_damaged_and_not_blank(di
     put(disk, 0, bytes(16 * MIB))
     assert not await blank.is_blank(str(disk))
     error = await blank.explained(HostError("e2fsck found errors"), str(disk), "ext4")
-    assert "is not blank (byte " in str(error)
+    assert "has data at byte " in str(error)
 
 
 @pytest.mark.skipif(shutil.which("mkfs.ext4") is None, reason="needs mkfs.ext4")

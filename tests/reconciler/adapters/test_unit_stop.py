@@ -51,5 +51,5 @@ async def test_leftovers_that_survive_the_kill_fail_it(monkeypatch: pytest.Monke
     monkeypatch.setattr(unit_stop, "KILL_S", 0.02)
     monkeypatch.setattr(unit_stop, "processes_in", lambda _: {4711})
     monkeypatch.setattr(unit_stop.cgroup, "kill", lambda _: True)
-    with pytest.raises(HostError, match="do not end: 4711"):
+    with pytest.raises(HostError, match="do not exit: 4711"):
         await stop(0, "")

@@ -139,7 +139,7 @@ async def test_a_claim_that_cannot_be_read_is_no_missing_claim(tmp_path: Path) -
     assert units.claims() == {}
     (tmp_path / "units").mkdir()
     (tmp_path / "units/web.json").write_text("{")
-    with pytest.raises(HostError, match="which unit runs for web is not known"):
+    with pytest.raises(HostError, match="the systemd unit of web is unknown"):
         units.claims()
 
 

@@ -56,7 +56,7 @@ async def test_nothing_is_mounted_through_a_symbolic_link(
     (tmp_path / "real").mkdir()
     (tmp_path / "link").symlink_to(tmp_path / "real")
     system = FileSystem("ext4", check="never")
-    with pytest.raises(HostError, match=f"symbolic link: write {tmp_path}/real/data"):
+    with pytest.raises(HostError, match=f"symbolic link: specify {tmp_path}/real/data"):
         await LinuxVolumes().mount("/dev/x", str(tmp_path / "link/data"), system, VALID)
     assert ran == []
     await LinuxVolumes().mount("/dev/x", str(tmp_path / "real/data"), system, VALID)

@@ -87,7 +87,7 @@ async def test_a_folder_whose_disk_is_gone_deletes_nothing(servers: Servers) -> 
     servers.folder.rename(servers.folder.with_name("unmounted"))
     servers.folder.mkdir(0o700)
     await driver.deactivate(1)
-    assert "no files any more" in told(driver, "config_not_published")[0]["reason"]
+    assert "the folder is now empty" in told(driver, "config_not_published")[0]["reason"]
     assert len((await servers.archive()).head.versions) == 1
 
     driver = await servers.start()
@@ -149,7 +149,7 @@ async def test_only_the_current_epoch_publishes(
     servers.write(a="late")
     await driver.deactivate(1)
     assert await servers.published() == {}
-    assert "epoch 1 of group web is over" in told(driver, "config_not_published")[0]["reason"]
+    assert "no longer owns group web at epoch 1" in told(driver, "config_not_published")[0]["reason"]
 
 
 async def test_an_interrupted_publication_fails_no_stop_and_leaks_nothing(

@@ -14,7 +14,7 @@ async def test_data_that_is_gone_is_not_made_anew_below_metadata_that_calls_it_c
     tmp_path: Path,
 ) -> None:
     (tmp_path / "data.mirror.drbd").write_bytes(b"drbd" * 1024)
-    with pytest.raises(HostError, match=r"data\.img is not there, but its mirror was built"):
+    with pytest.raises(HostError, match=r"data\.img is missing, but its mirror has metadata"):
         await DrbdSide("data", tmp_path)._up(plan(tmp_path), None, (8, 4), "")
     assert not (tmp_path / "data.img").exists()
 
@@ -23,7 +23,7 @@ async def test_no_device_is_made_of_memory(tmp_path: Path, monkeypatch: pytest.M
     monkeypatch.setattr(drbd_side, "DEVICES", f"{tmp_path}/dev/")
     (tmp_path / "dev").mkdir()
     missing = tmp_path / "dev/disk"
-    with pytest.raises(HostError, match="dev/disk is not there"):
+    with pytest.raises(HostError, match="dev/disk does not exist"):
         await DrbdSide("data", tmp_path)._up(plan(tmp_path, str(missing)), None, (8, 4), "")
     assert not missing.exists()
 

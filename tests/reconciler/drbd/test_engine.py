@@ -33,7 +33,7 @@ async def test_a_promotion_marks_first_and_uses_no_force(world: World) -> None:
 
 
 async def test_another_generation_is_not_promoted(world: World) -> None:
-    with pytest.raises(HostError, match="another generation"):
+    with pytest.raises(HostError, match=r"generation of mirror .* changed"):
         await world.engine.promote("data", 5, "C" * 16)
     assert world.kernel.told == []
 
@@ -72,7 +72,7 @@ async def test_a_refusal_leaves_them_frozen_and_ends_the_service(world: World) -
     view = await world.engine.view("data")
     assert view is not None
     assert view.over == "another server owns the group"
-    with pytest.raises(HostError, match="cannot let them fail"):
+    with pytest.raises(HostError, match="DRBD cannot abort"):
         await world.engine.abort("data", "it is stopped")
 
 
@@ -173,7 +173,7 @@ async def test_the_engine_of_this_boot_answers_whatever_the_spec_says(
     assert view is not None
     assert view.details["engine"] == "drbd"
     plan = MirrorPlan("data", "n1", "n2", "/d", "/m", 1 << 26, 7788, ("a",), ("b",))
-    with pytest.raises(HostError, match="other engine is still primary"):
+    with pytest.raises(HostError, match="previous engine is still primary"):
         await engines.ensure(plan)
     world.move(FOLLOWS)
     with pytest.raises(HostError, match="cluster key"):

@@ -118,7 +118,9 @@ def test_a_side_that_the_record_does_not_name_is_never_served() -> None:
 
 
 def test_another_generation_is_never_served() -> None:
-    assert "another generation" in str(_why_not(Current(("n1",), "C" * 16, 4), "UpToDate"))
+    assert "not hold the current generation" in str(
+        _why_not(Current(("n1",), "C" * 16, 4), "UpToDate")
+    )
 
 
 def test_the_first_start_needs_metadata_that_nobody_wrote() -> None:

@@ -114,10 +114,10 @@ async def test_a_snapshot_with_memory_is_noticed_under_a_running_engine(server: 
     server.mirrors.use_checkpoints(memory["_counts"])
     await server.write()  # its write to the store is refused
     await server.loop.step()
-    with pytest.raises(HostError, match="reset to a snapshot"):
+    with pytest.raises(HostError, match="rolled back to a snapshot"):
         await server.mirrors.prepare("a", "g1")
     server.serves = True
-    with pytest.raises(HostError, match="reset to a snapshot"):
+    with pytest.raises(HostError, match="rolled back to a snapshot"):
         await server.mirrors.ensure(server.plan)
     assert server.abort.await_count == 1
     server.serves = False

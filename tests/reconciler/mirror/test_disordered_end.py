@@ -60,5 +60,5 @@ def test_it_follows_nobody_when_that_cannot_be_read(engine: Engine, tmp_path: Pa
     metadata.write_bytes(bytes(metadata.stat().st_size))
     assert len(end_in_disorder(engine)) == 1
     assert "cannot be read" in engine.failure
-    with pytest.raises(EngineError, match="its disk failed"):
+    with pytest.raises(EngineError, match="the mirror's disk failed"):
         engine.prepare("")

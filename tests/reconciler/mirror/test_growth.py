@@ -103,7 +103,7 @@ def test_it_grows_under_a_writer_and_what_is_behind_the_old_end_survives_the_own
     counter = Counter(a)
     counter.wait(20)
     refused = a.call(do="grow", size=NEW)
-    assert "the other side has 67108864 bytes, it must grow first" in refused["error"]
+    assert "the other side has 67108864 bytes and must be enlarged first" in refused["error"]
     assert "cannot shrink" in a.call(do="grow", size=OLD // 2)["error"]
     grow_both(a, b)
     a.wait(stage="both", suspended=False)
@@ -199,7 +199,7 @@ def test_nothing_grows_while_the_store_is_waited_for(sides: tuple[Side, Side]) -
     a.cluster.available = False
     b.kill()
     a.wait(suspended=True)
-    assert "waits for the store" in a.call(do="grow", size=NEW)["error"]
+    assert "suspended until the store answers" in a.call(do="grow", size=NEW)["error"]
     a.cluster.available = True
     a.wait(suspended=False)
     grow(a)
@@ -236,7 +236,7 @@ def test_devices_are_equal_after_an_interrupted_growth(tmp_path: Path, dies: str
         if dies == "owner":
             a.wait(stage="alone", connected=True)
             a.kill()
-            assert "unfinished target" in str(b.why_not())
+            assert "resync to this side has not finished" in str(b.why_not())
             a.start()
             a.promote()
         elif dies == "standby":

@@ -75,7 +75,7 @@ def test_it_grows_wherever_it_is_interrupted(lab: LabUnderTest, tmp_path: Path) 
     assert events("mirror_device_grown")
     # To resize a mounted ext4 needs a special right, which not every test machine gives.
     # `tests/system/guests` has it.
-    refused = [line for line in events("mirror_growth_waits") if "does not grow" in line]
+    refused = [line for line in events("mirror_growth_waits") if "cannot be enlarged" in line]
     assert refused or events("mirror_file_system_grown")
 
     # the standby is away meanwhile, and takes over afterwards

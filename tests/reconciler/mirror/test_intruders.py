@@ -367,7 +367,7 @@ def test_the_target_of_a_copy_is_no_snapshot_and_does_not_serve(tmp_path: Path) 
     engine.disk.metadata.save(consistent=False)
     with pytest.raises(EngineError, match="incomplete copy"):
         engine.isolate(60.0)
-    with pytest.raises(EngineError, match="become the target of a copy"):
+    with pytest.raises(EngineError, match="isolated or being resynced"):
         engine.promote(EPOCH, generation)
     assert engine.primary is None
     engine._close()

@@ -36,8 +36,8 @@ def driver(host: MemoryHost) -> BoundDriver:
     ("record", "header", "reason"),
     [
         (Current(("n2",), "g1", 1), BUILT, "only n2 has all acknowledged data"),
-        (Current(("n1", "n2"), "g9", 1), BUILT, "another generation"),
-        (Current(("n1", "n2"), "g1", 1), replace(BUILT, consistent=False), "unfinished target"),
+        (Current(("n1", "n2"), "g9", 1), BUILT, "not hold the current generation"),
+        (Current(("n1", "n2"), "g1", 1), replace(BUILT, consistent=False), "resync to this side"),
         (None, BUILT, "no record"),
     ],
 )

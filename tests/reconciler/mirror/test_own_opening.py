@@ -32,7 +32,7 @@ def test_data_that_is_gone_is_not_made_anew_below_metadata_that_calls_it_current
     """
     open_disk(settings).metadata.save(floor=7, fresh=False)
     Path(settings.data).unlink()
-    with pytest.raises(DiskUnusable, match=r"data\.img is not there, but its mirror was built"):
+    with pytest.raises(DiskUnusable, match=r"data\.img is missing, but its mirror has metadata"):
         open_disk(settings)
     assert not Path(settings.data).exists()
 
@@ -41,7 +41,7 @@ def test_data_that_was_cut_is_not_filled_with_zeros(settings: Settings) -> None:
     open_disk(settings)
     with Path(settings.data).open("r+b") as opened:
         opened.truncate(SIZE - 4096)
-    with pytest.raises(DiskUnusable, match=f"has {SIZE - 4096} bytes, its mirror {SIZE}"):
+    with pytest.raises(DiskUnusable, match=f"has {SIZE - 4096} bytes, but the mirror needs {SIZE}"):
         open_disk(settings)
 
 
@@ -57,7 +57,7 @@ def test_a_device_belongs_to_one(
     device, held = loop_device.attach(str(tmp_path / "disk"))
     other = os.open(device, os.O_RDONLY | os.O_EXCL)
     try:
-        with pytest.raises(DiskUnusable, match="in use on this server"):
+        with pytest.raises(DiskUnusable, match="in use by another program"):
             open_disk(replace(settings, data=device))
     finally:
         os.close(other)
@@ -81,7 +81,7 @@ def test_no_device_is_made_of_memory(
     (tmp_path / "dev").mkdir()
     path = tmp_path / "dev/disk"
     changes: dict[str, Any] = {name: str(path)}
-    with pytest.raises(DiskUnusable, match="dev/disk is not there"):
+    with pytest.raises(DiskUnusable, match="dev/disk does not exist"):
         open_disk(replace(settings, **changes))
     assert not path.exists()
 

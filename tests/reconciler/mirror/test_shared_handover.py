@@ -73,7 +73,7 @@ def test_the_next_server_of_a_side_goes_on_with_the_mirror(
 @pytest.mark.long
 def test_two_servers_never_have_the_disk_at_once(servers: tuple[Side, Side, Side]) -> None:
     _, second, _ = servers
-    with pytest.raises(RuntimeError, match="another engine has this mirror"):
+    with pytest.raises(RuntimeError, match="another engine is already running"):
         second.start()
     second.process = None  # the engine has ended by itself
 

@@ -111,7 +111,7 @@ async def test_an_engine_is_gone_when_it_has_let_go_of_its_disk(
     monkeypatch.setattr("reconciler.adapters.linux.mirrors.START_TIMEOUT_S", 0.1)
     held = os.open(settings.data, os.O_RDWR)
     fcntl.flock(held, fcntl.LOCK_EX)
-    with pytest.raises(HostError, match="does not end"):
+    with pytest.raises(HostError, match="did not exit"):
         await mirrors.quit("data")
     os.close(held)
     await mirrors.quit("data")

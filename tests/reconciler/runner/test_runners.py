@@ -353,7 +353,7 @@ async def test_without_descriptors_the_names_are_unknown_and_not_none(
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (0, hard))
     try:
-        with pytest.raises(HostError, match="not readable"):
+        with pytest.raises(HostError, match="cannot be read"):
             runners.names()
         with pytest.raises(HostError):
             runners.recorded()

@@ -139,7 +139,7 @@ def test_no_room_for_a_script_is_a_failed_start_and_the_group_goes_on_elsewhere(
         big = shell("true", *(["# filler"] * 5000))
         apply(scripted, "big", ["n2", "n3"], start=big)
         failed = scripted.wait_event("resource_start_failed", began, resource="big-job")
-        assert "its script cannot be written" in failed["reason"]
+        assert "the inline script cannot be written" in failed["reason"]
         assert "no space left" in failed["reason"]
         scripted.wait_group(name="big", on="n3")
     finally:

@@ -220,7 +220,7 @@ def test_who_still_serves_when_another_one_owns_it_is_shut_out(cluster: Cluster)
     guest.until("over", lambda _: bool(cluster.look("n1").get("over")))
     assert guest.attempt("test", "-e", "/run/late").code != 0
     assert cluster.store.records["data"][0] == ["n2"]
-    with pytest.raises(Refused, match="DRBD cannot let them fail"):
+    with pytest.raises(Refused, match="DRBD cannot abort"):
         cluster.sides["n1"].deactivate("data", 10)
     cluster.crash("n1")
     cluster.arrive("n1")

@@ -171,7 +171,7 @@ async def test_a_secret_that_is_missing_here_is_named(build: Build, tmp_path: Pa
 async def test_an_agent_that_others_may_write_is_not_run(build: Build, tmp_path: Path) -> None:
     driver = build()
     (tmp_path / "ocf/resource.d/test/demo").chmod(0o777)
-    with pytest.raises(ResourceError, match="must belong to root, and only root may write it"):
+    with pytest.raises(ResourceError, match="must be owned by root, and writable only by root"):
         await driver.activate(permit())
     assert not (tmp_path / "calls").exists()
 
@@ -179,7 +179,7 @@ async def test_an_agent_that_others_may_write_is_not_run(build: Build, tmp_path:
 async def test_an_agent_without_metadata_is_refused(build: Build, tmp_path: Path) -> None:
     """Such as a program that answers 0 to everything."""
     driver = build("meta() { :; }")
-    with pytest.raises(ResourceError, match="returns no valid metadata: it printed nothing"):
+    with pytest.raises(ResourceError, match="returns no valid metadata: the agent printed nothing"):
         await driver.activate(permit())
     assert set((tmp_path / "calls").read_text().split()) == {"meta-data"}
 

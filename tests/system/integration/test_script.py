@@ -245,7 +245,7 @@ async def test_a_script_that_was_removed_or_changed_on_disk_is_written_again(bui
 async def test_no_room_for_the_scripts_is_a_failed_start(build: Build) -> None:
     (build.directory / "scripts").write_text("in the way")  # root is refused nothing else
     driver = build(start="touch started")
-    with pytest.raises(ResourceError, match="its script cannot be written"):
+    with pytest.raises(ResourceError, match="the inline script cannot be written"):
         await driver.activate(permit(1))
     assert not (build.directory / "started").exists()
 

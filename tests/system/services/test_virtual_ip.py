@@ -95,7 +95,7 @@ async def test_a_freeze_withdraws_the_route_and_a_thaw_brings_it_back(
 
 async def test_a_start_that_nobody_would_reach_says_why_and_leaves_nothing(bed: Bed) -> None:
     driver = bed.driver(routed_address(bed, routeTimeout="300ms"))
-    with pytest.raises(ResourceError, match="does not run"):
+    with pytest.raises(ResourceError, match="is not running"):
         await driver.activate(permit())
     bird(bed, "bgp", export="none")
     await until((bed.directory / "bird").exists)
@@ -145,7 +145,7 @@ async def test_the_monitor_asks_the_neighbour(bed: Bed) -> None:
         (b"0001 BIRD 1.6.8 ready.\n", "1.6.8 is too old"),
         (b"0001 BIRD 2.0.12 ready.\n8007 Access denied\n", "BIRD refuses: Access denied"),
         (b"0001 BIRD 2.0.12 ready.\n9001 syntax error\n", "BIRD refuses: syntax error"),
-        (b"0001 BIRD 2.0.12 ready.\n2002-Name", "ended before it had answered"),
+        (b"0001 BIRD 2.0.12 ready.\n2002-Name", "closed the connection without answering"),
     ],
 )
 async def test_a_daemon_that_is_too_old_refuses_or_dies(bed: Bed, said: bytes, reason: str) -> None:

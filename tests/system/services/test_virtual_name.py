@@ -48,14 +48,14 @@ async def test_what_is_refused_changes_nothing(bed: Bed) -> None:
     serial = dig(bed, "example.org", "SOA")
     unknown = {"name": "nobody", "secret": {"file": f"{bed.directory}/dns.key"}}
     for more, reason in (
-        ({"name": "taken.example.org"}, "records of somebody else"),
-        ({"name": "alias.example.org"}, "records of somebody else"),
-        ({"name": "x.wild.example.org"}, "records of somebody else"),
-        ({"addresses": ["10.77.2.9"], "reverse": True}, "arpa has records of somebody else"),
+        ({"name": "taken.example.org"}, "records of another owner"),
+        ({"name": "alias.example.org"}, "records of another owner"),
+        ({"name": "x.wild.example.org"}, "records of another owner"),
+        ({"addresses": ["10.77.2.9"], "reverse": True}, "arpa has DNS records of another owner"),
         ({"name": "shop.example.net"}, "has no zone"),
-        ({"secret": "d3Jvbmc="}, "another secret for the key cluster"),
-        ({"secret": "d3Jvbmc!"}, "neither base64"),
-        ({"key": unknown}, "knows no hmac-sha256 key nobody"),
+        ({"secret": "d3Jvbmc="}, "different secret for key cluster"),
+        ({"secret": "d3Jvbmc!"}, "neither a base64"),
+        ({"key": unknown}, "has no hmac-sha256 TSIG key nobody"),
         ({"network": "nowhere"}, "no address in network nowhere"),
         ({"network": "private", "port": 54}, "Connection refused"),
     ):

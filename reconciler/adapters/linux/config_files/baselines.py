@@ -1,4 +1,4 @@
-"""Stores the baseline of a resource (see `config_sync.merge`) on this server's disk."""
+"""Saves the last synchronised state of a resource's files (its baseline) on the local disk."""
 
 import os
 from contextlib import suppress

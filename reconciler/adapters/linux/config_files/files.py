@@ -99,11 +99,15 @@ class LinuxConfigFiles:
             async with asyncio.timeout(DISK_S):
                 return await asyncio.get_running_loop().run_in_executor(self._threads, work)
         except TimeoutError:
-            raise HostError(f"the files do not answer within {DISK_S:g} s") from None
+            raise HostError(
+                f"access to the synchronised files timed out after {DISK_S:g} s"
+            ) from None
         except (HostError, PermitExpired):
             raise
         except Exception as error:  # no content of a file may end the agent, or get into its log
-            raise HostError(f"the files cannot be handled: {type(error).__name__}") from error
+            raise HostError(
+                f"the synchronised files cannot be read or written: {type(error).__name__}"
+            ) from error
 
 
 def _watch(

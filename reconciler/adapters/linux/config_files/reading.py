@@ -72,7 +72,7 @@ def read_xattrs(descriptor: int) -> dict[str, str]:
             raise
         return {}
     if not all(name.isprintable() for name in names):
-        raise ValueError("the name of one of its extended attributes is not text")
+        raise ValueError("the file has an extended attribute with an unprintable name")
     return {name: os.getxattr(descriptor, name).hex() for name in sorted(names)}
 
 
@@ -80,7 +80,7 @@ def read_content(descriptor: int, limit: int) -> bytes:
     with os.fdopen(descriptor, "rb", closefd=False) as file:
         content = file.read(min(os.fstat(descriptor).st_size, limit) + 1)
     if len(content) > limit:
-        raise UnsupportedContent(f"it is larger than {format_size(limit)}")
+        raise UnsupportedContent(f"the file is larger than {format_size(limit)}")
     return content
 
 
@@ -115,7 +115,7 @@ def scan(
 
 
 class _Reader:
-    """Collects the results of one scan."""
+    """Reads the selected files of one scan, and collects their contents and attributes."""
 
     def __init__(self, last: Scan, tracked: frozenset[str], over_limit: frozenset[str]) -> None:
         self._last, self._tracked, self._over_limit = last, tracked, over_limit
@@ -178,10 +178,12 @@ class _Reader:
             self.stamps[path] = stamp_of(path, found)
         self._check_limits(selection, path, found)
         if not is_plain_line(name) or path.count("/") > DEEPEST:
-            raise ValueError("its name is not printable text, or it lies too deep")
+            raise ValueError("the path has unprintable characters, or is nested too deeply")
         if stat.S_ISLNK(found.st_mode):
             if path == selection.path:
-                raise HostError(f"{path} is a symbolic link: write {os.path.realpath(path)}")
+                raise HostError(
+                    f"{path} is a symbolic link: specify its target {os.path.realpath(path)}"
+                )
             digest = self._keep(os.fsencode(os.readlink(name, dir_fd=parent)))
             self.entries.append(Entry(path=path, kind="link", digest=digest, **self._of(found)))
         elif stat.S_ISDIR(found.st_mode):
@@ -207,7 +209,7 @@ class _Reader:
 
     def _read_directory(self, selection: Selection, path: str, descriptor: int) -> None:
         if selection.keys:
-            raise ValueError("it is a directory, which has no keys")
+            raise ValueError("the spec selects keys, but the path is a directory")
         found, xattrs = os.fstat(descriptor), read_xattrs(descriptor)
         with os.scandir(descriptor) as listing:
             inside = sorted(f"{path}/{one.name}" for one in listing)
@@ -224,7 +226,7 @@ class _Reader:
         is_fresh = abs(time.time() - found.st_mtime) < WRITER_TIMEOUT_S
         is_open, after = is_fresh and _has_writer(descriptor), os.fstat(descriptor)
         if is_open or (after.st_ctime_ns, after.st_size) != (found.st_ctime_ns, len(content)):
-            raise _Unfinished("it is still being written")
+            raise _Unfinished("the file is still being written")
         values = read_keys(content, selection.format, selection.keys) if selection.format else {}
         for key, value in values.items():
             digest, mode = self._keep(value), found.st_mode & stat.S_IROTH

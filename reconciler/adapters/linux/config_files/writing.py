@@ -139,7 +139,7 @@ class _Writer:
                 _create(_staged_name(name), parent, entry, content)
 
     def _stage_keys(self, selection: Selection) -> None:
-        """Stage the local file with changed keys, keeping its owner, mode and attributes."""
+        """Write a temporary copy of a file with new key values, keeping its owner and mode."""
         plan, path = self._plan, selection.path
         values: dict[str, bytes | None] = {e.key: None for e in plan.remove if e.path == path}
         values |= {e.key: self._contents.get(e.digest) for e in plan.write if e.path == path}
@@ -246,4 +246,4 @@ def _ids(entry: Entry) -> tuple[int, int]:
         uid = int(user) if user.isdecimal() else pwd.getpwnam(user).pw_uid
         return uid, int(group) if group.isdecimal() else grp.getgrnam(group).gr_gid
     except KeyError:
-        raise ValueError(f"its owner {user}:{group} is unknown here") from None
+        raise ValueError(f"the file's owner {user}:{group} does not exist on this server") from None
