@@ -2,7 +2,7 @@
 
 import asyncio
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -13,6 +13,7 @@ from clusterctl.client.settings import Settings
 from clusterctl.planning.rules.readiness_rules import REPLY_TIMEOUT_S, Answers, ask_servers
 from clusterctl.text.notes import note
 from clusterctl.views.cluster_state import ClusterState, read_cluster_state
+from clusterctl.views.readiness import reports
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import MirrorRecord
 from reconciler.ports.store import StoreError
@@ -31,14 +32,15 @@ _FAILURES = (Failure, StoreError, RepositoryError, SpecErrors, OSError)
 class Facts:
     """What a recipe knows about the live cluster. A default instance contains no information.
 
-    `ask` is a callback that makes the servers check resources, as `plan` does. `note` is a callback
-    that tells the user when a value was guessed.
+    `ask` is a callback that makes the servers check resources, as `plan` does. `reporting` names
+    the servers whose agents are expected to answer. `note` tells the user when a value was guessed.
     """
 
     types: TypeCatalogue
     specs: SpecSet = field(default_factory=lambda: SpecSet.of(()))
     mirrors: Mapping[str, MirrorRecord] = field(default_factory=dict)
     ask: Callable[[Sequence[Resource]], Answers] | None = None
+    reporting: Collection[str] = ()
     note: Callable[[str], None] = lambda _: None
 
     def spec_of(self, resource: str) -> Any:
@@ -98,7 +100,8 @@ def facts_of(cli: CliContext) -> Facts:
         except _FAILURES:
             return {}
 
-    return Facts(types, cluster.specs or SpecSet.of(()), cluster.records.mirrors, ask, _note)
+    specs, records = cluster.specs or SpecSet.of(()), cluster.records
+    return Facts(types, specs, records.mirrors, ask, reports(records), _note)
 
 
 def _note(text: str) -> None:

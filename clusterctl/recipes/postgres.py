@@ -167,6 +167,13 @@ def _installed_release(basics: Basics) -> int:
     if len(found) > 1:
         shown = ", ".join(f"{one} on {' and '.join(servers)}" for one, servers in found.items())
         raise click.UsageError(f"the servers have PostgreSQL {shown}: choose with --release")
+    wanted = basics.servers or facts.specs.servers
+    late = [server for server in wanted if server in facts.reporting and server not in answers]
+    if late and not found:  # the spec could not start with a wrongly guessed release
+        raise click.UsageError(
+            f"the PostgreSQL release is unknown, because {' and '.join(late)} did not answer in "
+            "time: try again, or give --release"
+        )
     if answers and not found:
         facts.note(
             f"no PostgreSQL was found; {_DEFAULT_RELEASE} is used, unless you give --release"

@@ -11,6 +11,7 @@ from reconciler.decide.records.readiness import Lack
 from specs.resource import Resource
 from tests.support.cli.fixtures import FakeCluster
 from tests.support.planning.default_engine_setup import AT, piped, with_monitors
+from tests.support.planning.readiness_setup import report
 from tests.support.recipes.create_setup import TWO
 
 __all__ = ["with_monitors"]
@@ -65,6 +66,23 @@ def test_nothing_is_guessed_among_several_releases(cluster: FakeCluster) -> None
     assert (result.code, result.out) == (2, "")
     assert "15 on n1, 17 on n1 and n2: choose with --release" in result.err
     assert "@15-" in created(cluster, "db", *AT, "--release", "15")[0]["server"]["unit"]
+
+
+@pytest.mark.parametrize(("releases", "late"), [({}, "n1 and n2"), ({"n1": []}, "n2")])
+def test_nothing_is_guessed_for_servers_that_answer_too_late(
+    cluster: FakeCluster, releases: dict[str, Any], late: str
+) -> None:
+    cluster.online()
+    servers_have(cluster, **releases)
+    for server in ("n1", "n2"):
+        report(cluster, server)
+    result = cluster.run("create", "postgres", "db", *AT, *TWO)
+    assert (result.code, result.out) == (2, "")
+    assert f"{late} did not answer in time: try again, or give --release" in result.err
+    assert "@15-" in created(cluster, "db", *AT, "--release", "15")[0]["server"]["unit"]
+
+    servers_have(cluster, n1=[16])
+    assert "@16-" in created(cluster, "db")[0]["server"]["unit"]
 
 
 def test_a_port_is_free_in_the_specs_and_on_the_servers(cluster: FakeCluster) -> None:

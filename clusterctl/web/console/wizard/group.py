@@ -10,6 +10,7 @@ from clusterctl.planning.edits import Content
 from clusterctl.planning.rules.readiness_rules import Answers, ask_servers
 from clusterctl.recipes._answers import all_recipes, answered
 from clusterctl.recipes._facts import Facts
+from clusterctl.views.readiness import reports
 from clusterctl.web.console.configure.listing import Row, family_of
 from clusterctl.web.console.configure.worker import in_worker
 from clusterctl.web.console.configure.workspace import Workspace
@@ -49,7 +50,7 @@ def _facts(space: Workspace) -> Facts:
         asking = ask_servers(space.connection, resources, space.records)
         return asyncio.run_coroutine_threadsafe(asking, loop).result()
 
-    return Facts(space.types, space.specs, space.records.mirrors, ask)
+    return Facts(space.types, space.specs, space.records.mirrors, ask, reports(space.records))
 
 
 async def act(space: Workspace) -> str:
