@@ -51,7 +51,7 @@ def test_a_misspelt_required_key_is_two_problems_of_one_place() -> None:
         (GROUP + "  failover: {window: 1ms}\n", "7:22", "must be at least 1s", "E0105"),
         (GROUP + "  failover: []\n", "7:13", "expected a mapping, found a list", "E0104"),
         (GROUP + "  serverGroups: [left]\n", "6:3", "not both", "E0105"),
-        (GROUP + "  startup:\n", "7:3", "the key has no value", "E0105"),
+        (GROUP + "  startup:\n", "7:3", "found nothing", "E0105"),
         (GROUP.replace("name: web", "name: Web"), "4:9", "is not a name", "E0105"),
         (GROUP.replace("name: web", "nam: web"), "3:1", "required, but missing", "E0103"),
         (GROUP.replace("Group", "Gruop"), "2:7", "did you mean 'Group'?", "E0101"),

@@ -178,7 +178,7 @@ OWN = {"outlets": "BMC 10.77.3.11", "guid": BOARD}
             "",
             BOARD,
             None,
-            f"the firmware of n1 reports no UUID; next: set guid: {BOARD} in this level",
+            f"the firmware of n1 reports no UUID; next: set guid: {BOARD} in this fence level",
         ),
         (
             BOARD,

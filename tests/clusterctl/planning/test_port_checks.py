@@ -72,7 +72,7 @@ def test_what_is_blocked_fails_and_what_is_unknown_does_not_pass() -> None:
     }
     checks = list(judge(wanted, answers))
     assert [check.result for check in checks] == ["PASS", "WARN", "FAIL", "WARN"]
-    assert checks[1].reason == "cannot reach TCP 2379 of n1 on public (store)"
+    assert checks[1].reason == "the server cannot reach TCP 2379 of n1 on public (store)"
 
 
 def test_an_agent_connects_to_servers_only_and_not_to_a_machine_that_moves() -> None:

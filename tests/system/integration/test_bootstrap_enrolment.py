@@ -112,7 +112,7 @@ async def test_another_machine_can_not_take_an_address(cluster: Cluster) -> None
         ({}, {"server": "../etc"}, "not valid"),
         ({}, {"extra": 1}, "not valid"),
         ({}, {"requests": {"agent": "x", "server": "y"}}, "signing request"),
-        ({}, {"requests": {}}, "are needed"),
+        ({}, {"requests": {}}, "must contain certificate signing requests"),
     ],
 )
 async def test_refusals(
