@@ -8,7 +8,7 @@ from typing import Any
 
 from clusterctl.views.cluster_state import ClusterState
 from clusterctl.views.cordon import cordon_words, undrain
-from clusterctl.views.group import GroupView, has_stopped, owner_lives
+from clusterctl.views.group import GroupView, ResourceView, has_stopped, owner_lives
 from clusterctl.views.incidents import Incident, recent_incidents
 from clusterctl.views.jobs import job_json, job_notes
 from clusterctl.views.liveness import HEARD, doubt
@@ -49,6 +49,7 @@ class Attention:
 
     `held_by` is the server that blocks this group because it is not proven stopped. `is_aftermath`
     marks the normal results of a failover: a fenced server, or a mirror with one copy.
+    `is_repeat` marks a monitor's warning that the monitored resource also reports.
     """
 
     severity: Severity
@@ -57,6 +58,7 @@ class Attention:
     next_command: str = ""
     held_by: str = ""
     is_aftermath: bool = False
+    is_repeat: bool = False
 
     def to_json(self) -> dict[str, Any]:
         return {
@@ -99,6 +101,7 @@ class Health:
         }
         said = {item.subject for item in causes.values()}
         rest = (i for i in self.attention if i.held_by not in causes and i.subject not in said)
+        rest = (item for item in rest if not item.is_repeat)
         return (*causes.values(), *_with_incidents(rest, self.incidents))
 
     @property
@@ -143,6 +146,7 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
     servers = tuple(cluster.server(ref.name) for ref in cluster.refs("Server"))
     away = {view.name for view in servers if view.state != "online"}
     on = {member.server for member in members if member.reachable}
+    unsynced = {(view.owner, one.reason) for view in groups for one in _unsynchronised(view)}
     found = [
         *_of_cluster(cluster, members),
         *(item for view in groups for item in _of_group(view, view.name in in_specs, records)),
@@ -156,7 +160,11 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
             for is_critical, subject, text, step in stray_notes(records)
         ),
         *_of_operations(records),
-        *(item for ref in cluster.refs("Monitor") for item in _of_monitor(cluster, ref.name)),
+        *(
+            item
+            for ref in cluster.refs("Monitor")
+            for item in _of_monitor(cluster, ref.name, unsynced)
+        ),
         *_of_notifiers_and_listeners(cluster),
         *(item for name in sorted(cluster.records.mirrors) for item in _of_mirror(cluster, name)),
     ]
@@ -281,8 +289,8 @@ def _of_group(view: GroupView, in_specs: bool, records: StoredRecords) -> list[A
     # Its monitor is optional, and files that are not synchronised must not go unnoticed.
     found += [
         Attention(Severity.WARNING, subject, f"{one.name}: {one.reason}", look)
-        for one in view.resources
-        if (one.type, one.state) == ("config-sync", "active") and one.reason
+        for one in _unsynchronised(view)
+        if not _is_among_warnings(one.reason, view)
     ]
     stopped = [resource.name for resource in view.resources if resource.stopped]
     if stopped:
@@ -292,12 +300,31 @@ def _of_group(view: GroupView, in_specs: bool, records: StoredRecords) -> list[A
     return found
 
 
-def _of_monitor(cluster: ClusterState, name: str) -> list[Attention]:
+def _unsynchronised(view: GroupView) -> list[ResourceView]:
+    """Return the group's active config-sync resources that report a problem."""
+    active = (one for one in view.resources if (one.type, one.state) == ("config-sync", "active"))
+    return [one for one in active if one.reason]
+
+
+def _is_among_warnings(reason: str, view: GroupView) -> bool:
+    """Return whether `status` already shows this problem as a readiness warning of the owner."""
+    warnings = (one.partition(": ") for one in view.warnings if view.wanted != "offline")
+    return any(
+        view.owner in servers.split(", ") and reason.startswith(text)
+        for servers, _, text in warnings
+    )
+
+
+def _of_monitor(
+    cluster: ClusterState, name: str, shown: Set[tuple[str | None, str]]
+) -> list[Attention]:
+    """Return a monitor's problem. `shown` has the (server, reason) pairs that groups report."""
     view = cluster.monitor(name)
     worst = view.worst
     if (warned := view.warned) is not None:
         text = f"on {warned.server}: {warned.reason}"
-        return [Attention(Severity.WARNING, f"monitor/{name}", text)]
+        is_repeat = (warned.server, warned.reason) in shown
+        return [Attention(Severity.WARNING, f"monitor/{name}", text, is_repeat=is_repeat)]
     is_failing = view.state in (MonitorState.FAULTY, MonitorState.PARKED)
     if worst is None or not (is_failing or view.is_blind):
         return []

@@ -5,14 +5,20 @@ import json
 from reconciler.decide.records import (
     FenceOutcome,
     FenceRecord,
+    GroupStatus,
+    MonitorState,
+    MonitorStatus,
     Operation,
     OperationKind,
     Ownership,
     Phase,
+    ResourceStatus,
     Verdict,
 )
+from reconciler.decide.records.readiness import ReadinessWarning, ServerReadiness
+from reconciler.plugin import Registry
 from reconciler.ports.store import NoLeader
-from tests.support.cli.fixtures import KEYS, FakeCluster
+from tests.support.cli.fixtures import KEYS, FakeCluster, TestPdu
 
 
 def test_a_server_that_blocks_several_groups_is_one_alarm(cluster: FakeCluster) -> None:
@@ -55,3 +61,32 @@ def test_a_request_that_waits_is_shown(cluster: FakeCluster) -> None:
 def test_a_lost_quorum_is_critical(cluster: FakeCluster) -> None:
     cluster.store_errors.append(NoLeader("no leader"))
     assert cluster.run("status", "--check").code == 2
+
+
+def test_a_config_sync_conflict_is_shown_once(cluster: FakeCluster) -> None:
+    text = "the local version of /etc/shop.conf was replaced"
+    monitor = (
+        "{apiVersion: clusterctl/v1, kind: Monitor, metadata: {name: check},"
+        " spec: {type: custom, target: group/web, command: ['true']}}"
+    )
+    real = Registry.discover()
+    cluster.catalogue = Registry(real.resource_types(), real.monitor_types(), [TestPdu])
+    applied = cluster.online().run("apply", "-f", cluster.file("monitor.yaml", monitor))
+    assert applied.code == 0, applied.err
+    files = ResourceStatus(name="files", type="config-sync", state="active", reason=text)
+    report = GroupStatus(group="web", server="n1", epoch=3, phase=Phase.ONLINE, resources=(files,))
+    probed = MonitorStatus(
+        monitor="check", server="n1", state=MonitorState.HEALTHY, warning=True, reason=text
+    )
+    cluster.put(KEYS.monitor_status("n1", "check"), probed)
+    assert cluster.run("status").out.count(text) == 1
+    cluster.put(KEYS.group_status("n1", "web"), report)
+    assert cluster.run("status").out.count(text) == 1
+
+    warnings = {"files": (ReadinessWarning(code="config-conflict", text=text),)}
+    for server, problems in (("n1", 1), ("n2", 2)):  # a conflict on a standby is another problem
+        cluster.remove(KEYS.server_readiness("n1"))
+        found = {"checked": {"files": "web"}, "warnings": warnings}
+        ready = ServerReadiness(server=server, boot_id=f"boot-{server}", **found)
+        cluster.put(KEYS.server_readiness(server), ready)
+        assert cluster.run("status").out.count(text) == problems
