@@ -11,10 +11,13 @@ from typing import Any
 
 import click
 
-from clusterctl.cli.grammar import aliased_option, spellings, with_joined_kind
+from clusterctl.cli.grammar import aliased_option, possible_name, spellings, with_joined_kind
+from clusterctl.cli.lookup import is_object_name
 from clusterctl.cli.terminal import output_of
 from clusterctl.client.connection import CliContext
 from clusterctl.client.failure import UsageError
+
+_TYPED = "clusterctl.typed_arguments"
 
 
 class Seconds(click.ParamType[float]):
@@ -150,6 +153,7 @@ class ClusterCommand(click.Command):
                 self.params.append(option)
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        ctx.meta[_TYPED] = list(args)
         with _usage_of(ctx):
             return super().parse_args(ctx, with_joined_kind(args, self.params))
 
@@ -161,6 +165,13 @@ class ClusterCommand(click.Command):
         context = ctx.find_object(CliContext)
         ascii_only = context is not None and context.ascii_only
         with output_of(ctx, ascii_only=ascii_only), _usage_of(ctx):
+            # The store is known only now, after the global options were parsed.
+            typed = ctx.meta.get(_TYPED, [])
+            kind, word = possible_name(typed, self.params)
+            if word and context is not None and is_object_name(context, kind, word):
+                literal = click.Context(self, ctx.parent, ctx.info_name, context)
+                super().parse_args(literal, list(typed))
+                ctx.params = literal.params
             return super().invoke(ctx)
 
 

@@ -114,6 +114,19 @@ def operands(args: Sequence[str], params: Sequence[click.Parameter]) -> Iterator
             yield position
 
 
+def possible_name(args: list[str], params: Sequence[click.Parameter]) -> tuple[str | None, str]:
+    """Return (accepted kind, word) if the word that was joined as a kind may also be a name.
+
+    Only a list of objects is ambiguous: `fence test server n2` may name two servers. Otherwise the
+    word is "".
+    """
+    first = next((one for one in params if isinstance(one, click.Argument)), None)
+    if first is None or first.nargs != -1 or not isinstance(first.type, ObjectName):
+        return None, ""
+    is_joined = with_joined_kind(args, params) != args
+    return first.type.kind, args[next(operands(args, params))] if is_joined else ""
+
+
 def with_joined_kind(args: list[str], params: Sequence[click.Parameter]) -> list[str]:
     """Rewrite the two arguments `group web` as the single argument `group/web`.
 

@@ -17,6 +17,11 @@ def stored_names(cli: CliContext) -> list[str]:
     return asyncio.run(read())
 
 
+def is_object_name(cli: CliContext, kind: str | None, name: str) -> bool:
+    """Return whether the specs have an object of this name and kind; None accepts any kind."""
+    return any(one.name == name and kind in (None, one.kind) for one in refs_of(stored_names(cli)))
+
+
 def any_object(cli: CliContext, text: str) -> Ref:
     """Return the object with this name. A name without a kind must match exactly one object."""
     return find_ref(text, () if "/" in text else stored_names(cli))
