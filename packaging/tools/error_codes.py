@@ -1,7 +1,8 @@
-"""Prints docs/reference/error-codes.md from the table in specs/errors.py; `make docs` runs it."""
+"""Prints docs/reference/error-codes.md from `CODES` and `ADVICE`; `make docs` runs it."""
 
 import sys
 
+from clusterctl.render.code_advice import ADVICE
 from specs.errors import CODES
 
 INTRODUCTION = """# Error codes
@@ -15,8 +16,11 @@ never changes. `make docs` generates this page.
 def table(title: str, letter: str) -> str:
     """Return the section for the codes that begin with `letter`."""
     codes = sorted(code for code in CODES if code.startswith(letter))
-    rows = "".join(f"| `{code}` | {CODES[code]} |\n" for code in codes)
-    return f"\n## {title}\n\n| Code | Meaning |\n|---|---|\n{rows}"
+    rows = "".join(
+        f"| `{code}` | {CODES[code]} | {ADVICE[code][0]} [More](../{ADVICE[code][1]}) |\n"
+        for code in codes
+    )
+    return f"\n## {title}\n\n| Code | Meaning | What to do |\n|---|---|---|\n{rows}"
 
 
 if __name__ == "__main__":

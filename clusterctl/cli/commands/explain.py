@@ -14,6 +14,7 @@ from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.language import ENGLISH, current_language, translated
+from clusterctl.render.code_advice import ADVICE
 from specs.errors import CODES
 
 NARROWEST = 30
@@ -58,7 +59,9 @@ def _of_code(code: str) -> str:
         effect = "This is an error: nothing is applied until it is fixed."
     else:
         effect = "This is a warning: the specs are valid, but check whether this is intended."
-    return f"{code}: {translated(CODES[code])}\n{translated(effect)}"
+    advice, page = ADVICE[code]
+    lines = map(translated, (CODES[code], effect, advice, f"See docs/{page} in the manual."))
+    return f"{code}: " + "\n".join(lines)
 
 
 async def _of_agent(cli: CliContext, agent: str, below: str) -> str:

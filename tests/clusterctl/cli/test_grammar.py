@@ -1,5 +1,6 @@
 """What is learned on one command works on all, and released spellings keep working."""
 
+import json
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -11,6 +12,8 @@ from clusterctl.app import COMMANDS, cli
 from clusterctl.cli.global_options import SECONDS, ClusterCommand
 from clusterctl.cli.grammar import ObjectName, spellings
 from clusterctl.client.connection import CliContext
+from clusterctl.render.code_advice import ADVICE
+from specs.errors import CODES
 from tests.support.cli.fixtures import FakeCluster
 
 
@@ -200,6 +203,38 @@ def test_get_lists_events_and_mirrors(cluster: FakeCluster) -> None:
     assert events == cluster.run("events", "-o", "json")
     assert cluster.run("get", "mirrors").out == "there are no mirrored disks\n"
     assert cluster.run("get", "mirror/data") == cluster.run("mirror", "status", "data")
+
+
+def test_an_existing_object_wins_over_the_kind_of_the_same_name(cluster: FakeCluster) -> None:
+    def tested() -> list[str]:
+        out = cluster.run("fence", "test", "server", "n2", "-o", "json").out
+        return sorted(one["server"] for one in json.loads(out))
+
+    def waited(*words: str) -> list[str]:
+        out = cluster.run("wait", *words, "--for", "exists").out
+        return [line.split()[0] for line in out.splitlines()]
+
+    cluster.online()
+    assert (tested(), waited("group", "web")) == (["n2"], ["group/web"])
+    head = "apiVersion: clusterctl/v1, metadata"
+    specs = (
+        f"{{{head}: {{name: group}}, kind: Group, spec: {{servers: [n1]}}}}\n---\n"
+        f"{{{head}: {{name: server}}, kind: Server, spec: {{addresses: {{private: 10.77.1.14}}}}}}"
+    )
+    applied = cluster.run("apply", "--yes", "-f", cluster.file("named.yaml", specs))
+    assert applied.code == 0, applied.err
+    assert tested() == ["n2", "server"]
+    assert waited("group") == ["group/group"]
+    assert waited("group", "web") == ["group/group", "group/web"]
+
+
+def test_every_error_code_has_advice_and_an_existing_page(cluster: FakeCluster) -> None:
+    assert set(ADVICE) == set(CODES)
+    docs = Path(__file__).parents[3] / "docs"
+    assert [page for _, page in ADVICE.values() if not (docs / page).is_file()] == []
+    shown = cluster.run("explain", "E0312").out
+    assert "remove it from /etc/fstab" in shown
+    assert "See docs/guides/mirrors.md" in shown
 
 
 def test_explain_knows_error_codes(cluster: FakeCluster) -> None:
