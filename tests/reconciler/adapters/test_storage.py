@@ -53,7 +53,7 @@ def test_each_device_is_known_by_all_names_and_by_what_uses_it(tree: Tree) -> No
     found = storage(tree.root)
     assert {d.names[0]: d.use for d in found.devices} == {
         "/dev/sda": "divided into partitions",
-        "/dev/sdb": "a physical volume of LVM",
+        "/dev/sdb": "an LVM physical volume",
         "/dev/sdc": "in /etc/fstab for /backup",
         "/dev/sdd": "swap space",
         "/dev/dm-0": "",

@@ -81,7 +81,10 @@ def test_only_a_need_that_ended_just_then_took_it_along(gone_at: int, together: 
         ({"ExecMainStatus": 3, "Result": "exit-code"}, "exited with code 3"),
         ({"ExecMainCode": 2, "ExecMainStatus": 9, "Result": "signal"}, "was ended by SIGKILL"),
         ({"ExecMainCode": 2, "ExecMainStatus": 40, "Result": "signal"}, "was ended by signal 40"),
-        ({"Result": "watchdog", "ExecMainCode": 3, "ExecMainStatus": 6}, "did not answer"),
+        (
+            {"Result": "watchdog", "ExecMainCode": 3, "ExecMainStatus": 6},
+            "missed its systemd watchdog",
+        ),
         ({"ExecMainCode": 0, "Result": "success"}, ""),
         ({"ExecMainCode": 0, "Result": "something-new"}, "failed (something-new)"),
     ],

@@ -187,5 +187,5 @@ async def test_data_is_given_up_by_name_only(world: World, do: str) -> None:
 
 
 async def test_what_is_not_offered_is_said(world: World) -> None:
-    with pytest.raises(HostError, match="does not offer 'limit'"):
+    with pytest.raises(HostError, match="does not support 'limit'"):
         await world.engine.ask("data", {"do": "limit", "bytes": 1})
