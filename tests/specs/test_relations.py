@@ -59,7 +59,7 @@ def test_a_circle_is_named_in_order_with_each_place() -> None:
     )
     assert found.code == "E0209"
     assert found.message == (
-        "is colocated with itself: app -> db (web.yaml:55) -> web (web.yaml:43) -> app"
+        "the group is colocated with itself: app -> db (web.yaml:55) -> web (web.yaml:43) -> app"
     )
     assert found.path == "spec.with[0].group"
 

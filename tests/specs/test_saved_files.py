@@ -28,7 +28,7 @@ def test_a_mark_says_how_a_text_is_encoded(encoding: str) -> None:
 
 def test_an_old_code_page_is_named() -> None:
     problem = only(refused(GROUP.replace("web", "wêb").encode("cp1252")))
-    assert (problem.line, "save it as UTF-8" in problem.message) == (4, True)
+    assert (problem.line, "save the file as UTF-8" in problem.message) == (4, True)
 
 
 @pytest.mark.parametrize(

@@ -48,7 +48,7 @@ def test_drbd_is_written_with_what_it_gives_up(cluster: FakeCluster, recipe: str
     more = ("--image", "/root/a.qcow2") if recipe == "vm" else AT
     result = cluster.run("create", recipe, "db", *TWO, *more, "--engine", "drbd")
     assert (result.code, "could not be queried" in result.err) == (0, False)
-    for words in ("engine: drbd", "growing", "standby loses its disk", "--engine own"):
+    for words in ("engine: drbd", "enlarging", "standby loses its disk", "--engine own"):
         assert words in result.out.replace("\n  # ", " ")
 
 

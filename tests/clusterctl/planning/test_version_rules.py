@@ -79,7 +79,7 @@ def test_what_an_agent_publishes_counts_only_for_its_version(cluster: FakeCluste
     assert "n2 is too old for field outlet" in cluster.run("apply", servers).err
     assert apply(cluster, "Group", "with: [{group: web}]").code == 0
     agent(cluster, vocabulary="upgraded")
-    assert "has not reported yet" in apply(cluster, "Group", "with: [{group: web}]").err
+    assert "has not yet reported" in apply(cluster, "Group", "with: [{group: web}]").err
     agent(cluster)
     assert "too old" in apply(cluster, "Group", "with: [{group: web}]").err
     assert cluster.run("apply", servers).code == 0  # The fence type is in use already.

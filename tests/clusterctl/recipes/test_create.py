@@ -115,7 +115,7 @@ def test_any_name_stays_a_text(name: str, capsys: pytest.CaptureFixture[str]) ->
         (("group", "web", "--address", "10.0.0.0/24"), "is the address of its network"),
         (("group", "web", "--address", "127.0.0.1"), "not a unicast address"),
         (("group", "web", "--service", "a b"), "is not the name of a service"),
-        (("group", "web", "--service", "a.b", "--service", "a-b"), "is already in"),
+        (("group", "web", "--service", "a.b", "--service", "a-b"), "is already defined in"),
         (("nfs", "docs", "--address", "10.0.0.9", *TWO), "name the clients of the export"),
         (("nfs", "docs", *AT, *TWO, "--client", "10.0.0.9/24"), "has host bits set"),
         (("nfs", "docs", *AT, *TWO, "--client", "fe80::1%a;b"), "names an interface"),

@@ -33,8 +33,8 @@ def test_dropped_and_rejected_connections_are_named(tmp_path: Path) -> None:
         dropped, rejected = lab.plan.node("n1").addresses, lab.plan.node("n3").addresses
         lab.output("n2", "nft", FIREWALL % (dropped["private"], rejected["public"]))
         wanted = [
-            ("WARN", "cannot reach TCP 7401 of n2 on private (enrolment)"),
+            ("WARN", "the server cannot reach TCP 7401 of n2 on private (enrolment)"),
             ("PASS", "all required ports are reachable"),
-            ("WARN", "cannot reach TCP 7401 of n2 on public (enrolment)"),
+            ("WARN", "the server cannot reach TCP 7401 of n2 on public (enrolment)"),
         ]
         eventually(lambda: results() == wanted, "both are named", 60)
