@@ -109,10 +109,7 @@ class ClusterView:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """An attribute to write, or to remove if `value` is None.
-
-    If `kept` is true, the attribute survives a reboot.
-    """
+    """A node attribute to write, or to remove if `value` is None. `kept` ones survive reboots."""
 
     where: str
     name: str
@@ -139,7 +136,7 @@ def answer(call: Call, view: ClusterView) -> Answer:
     try:
         found, rest = getopt.gnu_getopt(list(call.arguments), short, long.split())
     except getopt.GetoptError as error:
-        text = f"{call.tool}: clusterctl offers only what resource agents need: {error}\n"
+        text = f"{call.tool}: clusterctl emulates only the options that OCF agents need: {error}\n"
         return Answer(UNIMPLEMENTED, errors=text)
     if rest:
         return Answer(USAGE, errors=f"{call.tool}: unexpected argument {rest[0]!r}\n")
@@ -241,7 +238,7 @@ def _crm_resource(call: Call, options: Mapping[str, str], view: ClusterView) -> 
         return Answer(output=f"resource {resource} is running on: {view.owners[resource]}\n")
     name = options.get("p") or options.get("g") or options.get("d")
     if "z" not in options or not name:
-        text = f"{call.tool}: resources have no such settings here; see clusterctl get resource\n"
+        text = f"{call.tool}: resource settings are not supported; see clusterctl get resource\n"
         return Answer(UNIMPLEMENTED, errors=text)
     known = f"utilization/{resource}/{name}"
     if "g" not in options:

@@ -28,7 +28,7 @@ LAB_LOGS = Path("/var/log/clusterctl")
 
 
 def _waited(seconds: float) -> bool:
-    """Wait up to `seconds`, and return whether the requester still wants answers."""
+    """Wait up to `seconds`, and return whether the requester still has standard input open."""
     return not select.select([sys.stdin], [], [], seconds)[0]
 
 
@@ -62,7 +62,7 @@ def _logs(query: dict[str, Any]) -> Iterator[dict[str, Any]]:
             sent, room = newest_that_fit(lines, room)
             notes = [source.problem for source in sources if source.problem]
             if len(sent) < len(lines):
-                notes.append(f"{len(lines) - len(sent)} lines are left out: too much output")
+                notes.append(f"{len(lines) - len(sent)} lines were omitted: too much output")
             if sent or notes != told:
                 is_read = not any(source.has_failed for source in sources)
                 yield {"lines": sent, "note": "; ".join(notes), "is_read": is_read}
@@ -84,13 +84,16 @@ def _usage(query: dict[str, Any]) -> Iterator[dict[str, Any]]:
 def _decisions(query: dict[str, Any]) -> Iterator[dict[str, Any]]:
     found = decisions.read(Path(query["state_directory"]), query["decision"])
     sent, _ = newest_that_fit(found, BATCH_BYTES)
-    yield {"lines": sent, "note": "" if sent == found else "too much to send through the store"}
+    yield {"lines": sent, "note": "" if sent == found else "the decisions are too large to send"}
 
 
 def _events(query: dict[str, Any]) -> Iterator[dict[str, Any]]:
     found = events.read(Path(query["state_directory"]), query["since_wall"], query["until_wall"])
     sent, _ = newest_that_fit(found, BATCH_BYTES)
-    yield {"lines": sent, "note": "" if sent == found else "only the newest; choose a shorter time"}
+    yield {
+        "lines": sent,
+        "note": "" if sent == found else "old events were cut; narrow the range",
+    }
 
 
 def _choices(_query: dict[str, Any]) -> Iterator[dict[str, Any]]:

@@ -47,7 +47,7 @@ class Journal:
         try:
             done = subprocess.run(command, capture_output=True, timeout=TIMEOUT_S, check=False)
         except subprocess.TimeoutExpired:
-            self.problem = f"journalctl takes longer than {TIMEOUT_S:g} s"
+            self.problem = f"journalctl did not finish within {TIMEOUT_S:g} s"
             return []
         if done.returncode:
             self.problem = f"journalctl: {done.stderr.decode(errors='replace').strip()[:200]}"
@@ -64,7 +64,7 @@ class Journal:
             command = self._command(self._began, "--follow", "--no-tail")
             self._follower = subprocess.Popen(command, stdout=write, stderr=subprocess.DEVNULL)
             os.close(write)
-        self.problem = "" if self._follower.poll() is None else "journalctl has ended"
+        self.problem = "" if self._follower.poll() is None else "journalctl exited unexpectedly"
         with suppress(BlockingIOError):
             self._rest += os.read(self._output, _PIPE_BYTES)
         *entries, self._rest = self._rest.split(b"\n")

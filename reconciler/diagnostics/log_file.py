@@ -65,10 +65,10 @@ class LogFile:
             else:
                 yield from lines
         if before and self._read and not before.keys() & self._read.keys() and len(paths) > 1:
-            self.problem = f"lines of {self._source} are left out: too much output"
+            self.problem = f"lines of {self._source} were omitted because the output is too large"
 
     def _lines(self, path: Path, file: BinaryIO, at: int, patient: bool) -> tuple[list[Line], int]:
-        """Return the lines from this offset on, and the offset after them."""
+        """Return the log file's lines from `offset` on, and the offset after the last one."""
         facts = os.fstat(file.fileno())
         if at == facts.st_size:
             return [], at

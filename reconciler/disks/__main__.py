@@ -26,7 +26,7 @@ def main(arguments: Sequence[str]) -> int:
         question = _QUESTIONS.get(arguments[0])
         said = question(arguments[1]) if question is not None else _reserve(*arguments)
     except NoScsi as error:
-        said = {"error": f"{error}: without `reservation: none` it cannot be used"}
+        said = {"error": f"{error}: the disk can only be used with `reservation: none`"}
     except device.Gone as error:
         said = {"error": str(error), "gone": True}
     except (device.Unusable, reservation.Refused, ScsiError, nvme.NvmeError) as error:

@@ -34,7 +34,7 @@ def node_of(name: str) -> str:
         mode = os.stat(node).st_mode
     except OSError as error:
         kind = Gone if error.errno in _ABSENT else Unusable
-        raise kind(f"{name} is not there ({error.strerror})") from None
+        raise kind(f"{name} does not exist ({error.strerror})") from None
     if not stat.S_ISBLK(mode):
         raise Unusable(f"{name} is not a block device")
     return node
@@ -85,22 +85,22 @@ def uses(node: str) -> Iterator[str]:
     """Yield the reasons why mounting the device, or using it raw, would damage its content."""
     number, folder = number_of(node), f"{SYS}/{number_of(node)}"
     if os.path.basename(node) in _swaps():
-        yield "it is swap space"
+        yield "the device is used as swap space"
     holders = sorted(_listed(f"{folder}/holders"))
     if holders:
-        yield f"it is part of {', '.join(holders)}"
+        yield f"the device is part of {', '.join(holders)}"
     parts = [name for name in _listed(folder) if os.path.exists(f"{folder}/{name}/partition")]
     if parts:
-        yield f"it has partitions ({', '.join(sorted(parts))})"
+        yield f"the device has partitions ({', '.join(sorted(parts))})"
     if number == _root_number():
-        yield "the root file system is on it"
+        yield "the device holds the root file system"
     line = in_fstab(node)
     if line:
-        yield f"line {line} of /etc/fstab mounts it; add noauto there, or remove it"
+        yield f"line {line} of /etc/fstab mounts the device; add noauto, or remove the line"
 
 
 def content(node: str) -> tuple[str, int | None]:
-    """Read the device, and return a problem with its content and its mount count.
+    """Inspect the device's first sectors, and return (problem, mount count).
 
     The problem says why the content is not a plain file system. The count is the number of mounts
     since the last full file system check.
@@ -110,9 +110,9 @@ def content(node: str) -> tuple[str, int | None]:
     for sector in range(4):
         label = head[sector * 512 :][:32]
         if label.startswith(b"LABELONE") and label[24:].startswith(b"LVM2 001"):
-            return "it is a physical volume of LVM", None
+            return "the device is an LVM physical volume", None
     if head[_HEAD - 10 :] == b"SWAPSPACE2":
-        return "it is swap space", None
+        return "the device is used as swap space", None
     if head[_EXT_MAGIC_AT:][:2] != b"\x53\xef":
         return "", None
     return "", int(struct.unpack_from("<H", head, _EXT_MOUNTS_AT)[0])

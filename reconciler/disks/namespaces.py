@@ -24,7 +24,7 @@ _STATX = struct.Struct("136xIIQ104x")  # stx_dev_major, stx_dev_minor, stx_mnt_i
 class Mount:
     """One line of a mount table.
 
-    `root` is the directory of the file system that it shows. `peers` is its propagation group.
+    `root` is the mounted directory of the file system. `peers` is the mount's propagation group.
     """
 
     id: int
@@ -39,7 +39,7 @@ class Mount:
 
     @property
     def subtree(self) -> str:
-        """The part of the file system that this mount exposes. For NFS, the source names it."""
+        """The directory of the file system that is mounted here; for NFS, the exported path."""
         return "/" + self.source.partition(":/")[2] if self.kind.startswith("nfs") else self.root
 
     def is_of(self, share: str) -> bool:

@@ -117,7 +117,7 @@ def report(unit: Namespace) -> Report:
         if answer.status not in (HOST_ID_FORMAT, INVALID_FIELD):
             break
     if answer.status:
-        raise NvmeError(f"its reservations cannot be read: {_said(answer)}")
+        raise NvmeError(f"the disk's reservations cannot be read: {_said(answer)}")
     return _parse(answer.data, extended=bool(extended))
 
 
@@ -129,7 +129,7 @@ def _parse(data: bytes, *, extended: bool) -> Report:
     kind, count = data[4], struct.unpack_from("<H", data, 5)[0]
     first, step, key_at = (64, 64, 8) if extended else (24, 24, 16)
     if first + count * step > len(data):
-        raise NvmeError(f"it has {count} registrants, more than can be read")
+        raise NvmeError(f"the disk has {count} registrants, more than can be read")
     keys, holder = [], None
     for at in range(first, first + count * step, step):
         key = struct.unpack_from("<Q", data, at + key_at)[0]
@@ -140,7 +140,7 @@ def _parse(data: bytes, *, extended: bool) -> Report:
 
 
 def take(unit: Namespace, key: int) -> None:
-    """Take the reservation like `reservation.take`.
+    """Reserve the NVMe namespace so that only `key` may write to it.
 
     Raises `reservation.Refused` and `NvmeError`.
     """
@@ -170,11 +170,11 @@ def why_not_held(unit: Namespace, key: int) -> str:
     if key not in found.keys or found.holder != (key, WRITE_EXCLUSIVE_REGISTRANTS):
         newer = newer_epochs(found.keys, key)
         return (
-            f"another server took it at epoch {newer[-1]}" if newer else "its reservation is gone"
+            f"the disk was taken over at epoch {newer[-1]}" if newer else "the reservation was lost"
         )
     for other in sorted(set(found.keys) - {key}):
         if is_newer(other, key) is not False:
-            return f"another key is registered too, {other:#018x}"
+            return f"the disk has a foreign reservation key, {other:#018x}"
     return ""
 
 
@@ -206,18 +206,18 @@ def _register(unit: Namespace, key: int) -> None:
                 break
         if answer.status != INVALID_FIELD:
             break
-    raise NvmeError(f"it does not support reservations: {_said(answer)}")
+    raise NvmeError(f"the disk does not support reservations: {_said(answer)}")
 
 
 def _become_holder(unit: Namespace, key: int) -> None:
     holder = report(unit).holder
     if holder is None:
-        _acquire(unit, TAKE, key, 0, "it cannot be reserved")
+        _acquire(unit, TAKE, key, 0, "the disk cannot be reserved")
     elif holder[0] != key:
         refuse_others((holder[0],), key)
-        _acquire(unit, PREEMPT_AND_ABORT, key, holder[0], "its previous owner cannot be preempted")
+        _acquire(unit, PREEMPT_AND_ABORT, key, holder[0], "the old owner cannot be preempted")
     elif holder[1] != WRITE_EXCLUSIVE_REGISTRANTS:
-        raise Refused(f"it is reserved in another way (type {holder[1]})")
+        raise Refused(f"the disk has a different kind of reservation (type {holder[1]})")
 
 
 def _verify(unit: Namespace, key: int) -> None:
@@ -225,9 +225,9 @@ def _verify(unit: Namespace, key: int) -> None:
     if set(found.keys) != {key}:
         refuse_others(sorted(set(found.keys) - {key}), key)
         gone = key not in found.keys
-        raise Refused("its reservation is gone" if gone else "old keys are still registered")
+        raise Refused("the reservation was lost" if gone else "old keys are still registered")
     if found.holder != (key, WRITE_EXCLUSIVE_REGISTRANTS):
-        raise Refused("its reservation is gone")
+        raise Refused("the reservation was lost")
 
 
 def _acquire(unit: Namespace, action: int, key: int, other: int, what: str) -> None:

@@ -39,7 +39,7 @@ class StillHeld(Exception):
 
 
 class Release:
-    """One attempt to free a file system. `ended` names the processes that were signalled."""
+    """One attempt to unmount a file system everywhere. `ended` lists the signalled processes."""
 
     def __init__(self, grace_s: float) -> None:
         self._grace_s = grace_s
@@ -182,7 +182,7 @@ class Release:
                     os.kill(pid, number)
             if not pids or _wait(lambda: not find() - spared, timeout):
                 return
-        raise StillHeld(f"processes that use the file system do not end: {sorted(pids)}")
+        raise StillHeld(f"processes that use the file system could not be killed: {sorted(pids)}")
 
 
 def loop_devices(file: str) -> list[str]:
@@ -228,7 +228,7 @@ def _open_devices(disk: str, offset: int | None) -> Iterator[str]:
 
 
 def _is_copy(mount: Mount, ours: Mount, others: Sequence[Mount]) -> bool:
-    """Return whether `mount` is a copy of `ours`.
+    """Return whether `mount` is another mount namespace's copy of the cluster's mount `ours`.
 
     A mount that could also be a copy of one of `others` counts only if it is on the same directory
     as `ours`.

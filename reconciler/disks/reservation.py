@@ -92,11 +92,11 @@ def why_not_held(paths: Sequence[Path], key: int) -> str:
     if key not in keys or scsi.read_holder(paths[0]) != (key, scsi.WRITE_EXCLUSIVE_REGISTRANTS):
         newer = newer_epochs(keys, key)
         return (
-            f"another server took it at epoch {newer[-1]}" if newer else "its reservation is gone"
+            f"the disk was taken over at epoch {newer[-1]}" if newer else "the reservation was lost"
         )
     for other in sorted(set(keys) - {key}):
         if is_newer(other, key) is not False:
-            return f"another key is registered too, {other:#018x}"
+            return f"the disk has a foreign reservation key, {other:#018x}"
     return ""
 
 
@@ -121,7 +121,7 @@ def hold(paths: Sequence[Path], key: int) -> str:
 
 
 def is_newer(other: int, key: int) -> bool | None:
-    """Return whether `other` is newer than `key`, or None if `other` is a foreign key."""
+    """Return whether reservation key `other` is newer than `key`, or None if it is foreign."""
     return _order(other) > _order(key) if other >> _EPOCH_BITS == key >> _EPOCH_BITS else None
 
 
@@ -142,9 +142,9 @@ def refuse_others(keys: Sequence[int], key: int) -> None:
     """Raise `Refused` if `keys` include a foreign key, or a key with a newer epoch than `key`."""
     for other in keys:
         if other >> _EPOCH_BITS != key >> _EPOCH_BITS:
-            raise Refused(f"it is reserved by somebody else, with key {other:#018x}")
+            raise Refused(f"the disk is reserved by somebody else, with key {other:#018x}")
         if _order(other) > _order(key):
-            raise Refused(f"it is reserved at the newer epoch {epoch_in(other)}")
+            raise Refused(f"the disk is already reserved at the newer epoch {epoch_in(other)}")
 
 
 def _order(key: int) -> int:
@@ -160,7 +160,7 @@ def _register(path: Path, key: int) -> None:
             return
         if answer.key != scsi.ILLEGAL_REQUEST:
             break
-    raise scsi.ScsiError("it does not support persistent reservations", answer)
+    raise scsi.ScsiError("the disk does not support persistent reservations", answer)
 
 
 def _become_holder(path: Path, key: int) -> None:
@@ -170,12 +170,12 @@ def _become_holder(path: Path, key: int) -> None:
     """
     holder = scsi.read_holder(path)
     if holder is None:
-        _out(path, scsi.RESERVE, key, 0, "it cannot be reserved")
+        _out(path, scsi.RESERVE, key, 0, "the disk cannot be reserved")
     elif holder[0] != key:
         refuse_others((holder[0],), key)
-        _out(path, scsi.PREEMPT_AND_ABORT, key, holder[0], "its previous owner cannot be preempted")
+        _out(path, scsi.PREEMPT_AND_ABORT, key, holder[0], "the old owner cannot be preempted")
     elif holder[1] != scsi.WRITE_EXCLUSIVE_REGISTRANTS:
-        raise Refused(f"it is reserved in another way (type {holder[1]})")
+        raise Refused(f"the disk has a different kind of reservation (type {holder[1]})")
 
 
 def _verify(path: Path, key: int) -> None:
@@ -183,10 +183,10 @@ def _verify(path: Path, key: int) -> None:
     if keys != {key}:
         refuse_others(sorted(keys - {key}), key)
         raise Refused(
-            "its reservation is gone" if key not in keys else "old keys are still registered"
+            "the reservation was lost" if key not in keys else "old keys are still registered"
         )
     if scsi.read_holder(path) != (key, scsi.WRITE_EXCLUSIVE_REGISTRANTS):
-        raise Refused("its reservation is gone")
+        raise Refused("the reservation was lost")
 
 
 def _out(path: Path, action: int, key: int, new: int, what: str) -> None:

@@ -1,4 +1,4 @@
-"""SCSI commands over the SG_IO ioctl: TEST UNIT READY and persistent reservations, byte by byte.
+"""Sends SCSI commands with the SG_IO ioctl: TEST UNIT READY and persistent reservations.
 
 Used by `reservation` and by the probe of the monitor `disk-tur`.
 """
@@ -229,5 +229,5 @@ def _carries(path: Path) -> bool:
 def _asked(path: Path, command: bytes) -> bytes:
     answer = patient(path, command, size=_ALLOCATED)
     if not answer.is_good:
-        raise ScsiError("its reservations cannot be read", answer)
+        raise ScsiError("the disk's reservations cannot be read", answer)
     return answer.data

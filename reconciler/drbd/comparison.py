@@ -49,12 +49,12 @@ def under_way(state: State) -> bool:
 
 
 def why_not(state: State) -> str:
-    """Return why a comparison cannot start, or "" if it can."""
+    """Return why an online verification of the DRBD mirror cannot start, or "" if it can."""
     if not state.serves:
-        return "this side is not the primary: send the request to the other side"
+        return "this server is not the mirror's primary: send the request to the other server"
     if not state.both_current:
-        return "the other side is not in sync"
-    return "a comparison is already running" if under_way(state) else ""
+        return "the mirror's other side is not in sync"
+    return "a verification of the mirror is already running" if under_way(state) else ""
 
 
 def looked_at(
@@ -68,9 +68,9 @@ def looked_at(
     if known.ended:
         return known
     if not state.serves:
-        return replace(known, ended="this side is no longer the primary")
+        return replace(known, ended="this server is no longer the mirror's primary")
     if not state.both_current or ids.current != known.generation:
-        return replace(known, ended="the other side is not in sync")
+        return replace(known, ended="the mirror's other side is not in sync")
     if under_way(state):
         return replace(known, done=int(state.size * (percent or 0.0) / 100))
     return replace(known, done=state.size, different=-(-state.out_of_sync // PART), ended="done")

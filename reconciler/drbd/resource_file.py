@@ -11,7 +11,7 @@ _WORD = re.compile(r'^[^"\\\n;{}]+$')
 
 
 class Unfit(ValueError):
-    """A name cannot be written into the resource file. The message is one sentence."""
+    """A name contains characters that are not allowed in a DRBD resource file."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +60,7 @@ def render(wanted: Wanted) -> str:
     """
     for text in (wanted.name, wanted.local, wanted.peer, wanted.disk, wanted.metadata):
         if not _WORD.match(text):
-            raise Unfit(f"{text!r} cannot be written into a file of DRBD")
+            raise Unfit(f"{text!r} is not allowed in a DRBD resource file")
     return f"""\
 # Written by the cluster's agent; it writes it again.
 resource "{wanted.name}" {{{_options(wanted)}

@@ -1,4 +1,4 @@
-"""Translates DRBD's states to ours, and decides when a primary must update the mirror's record.
+"""Translates DRBD's states, and decides when a primary must update the mirror's record in etcd.
 
 The record `run/mirrors/<resource>` is authoritative, as it is for the built-in engine. DRBD is
 configured to freeze I/O whenever it loses its peer (`fencing resource-and-stonith`). It may resume
@@ -82,7 +82,7 @@ class Known:
 
 
 def question(state: State, ids: Generations, known: Known) -> Ask | None:
-    """Return the change of the mirror's record that this side must request now, or None."""
+    """Return the request, if one is due, to change which sides the store lists as up to date."""
     if not state.serves:
         return None
     if known.alone:
@@ -124,7 +124,7 @@ def over(state: State, refusal: str) -> str:
         return ""
     if refusal:
         return refusal
-    return "its disk failed" if state.disk in WITHOUT_DISK else ""
+    return "the disk below the DRBD device has failed" if state.disk in WITHOUT_DISK else ""
 
 
 def details(
@@ -159,7 +159,7 @@ def details(
             "both sides have data that the other one lacks; an operator must discard one of them"
         )
     elif state.connection == "StandAlone":
-        said["problem"] = "it stands alone: DRBD does not try to connect to the other side"
+        said["problem"] = "DRBD is in the state StandAlone, and does not try to connect to its peer"
     return said
 
 

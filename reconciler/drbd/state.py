@@ -129,9 +129,7 @@ def parse_generations(text: str) -> Generations:
     """Parse the first line of `drbdadm get-gi`, which prints one per peer. Raises `Unreadable`."""
     found = _GI.search(text)
     if found is None:
-        raise Unreadable(
-            f"DRBD reports no generation IDs: {text.strip()[-200:] or 'it said nothing'}"
-        )
+        raise Unreadable(f"DRBD reports no generation IDs: {text.strip()[-200:] or 'no output'}")
     ids = [_plain(one) for one in found[1].split(":") if one]
     flags = found[2].split(":")
     return Generations(

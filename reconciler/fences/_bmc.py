@@ -101,7 +101,7 @@ class BmcSettings(FenceType):
 
 
 class BmcSession(Protocol):
-    """A BMC session that logs in again when it has expired."""
+    """The interface of a login session with a BMC, which is reopened when it has expired."""
 
     def close(self, within_s: float) -> None:
         """End the session at the BMC. A second call does nothing. Never raises."""
@@ -129,7 +129,7 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
 
     @abstractmethod
     def _open(self, attempt: Attempt) -> _Session:
-        """Log in. Raises `FenceError`."""
+        """Log in to the BMC, and return the session. Raises `FenceError`."""
 
     @abstractmethod
     def _look(self, session: _Session, attempt: Attempt) -> tuple[str | None, PowerState]:
@@ -165,7 +165,7 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
 
         def may_leave() -> None:
             if self._clock.now() >= valid_until:
-                raise FenceError("the right to fence ended before the command could be sent")
+                raise FenceError("the permission to fence expired before the command could be sent")
             wanted()
             self._commanded = frozenset(boots)
 
@@ -176,7 +176,7 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
                 self._switch(session, attempt, PowerState.OFF, may_leave)
             elif attempt.persist(lambda: self._power(session, attempt)) is not PowerState.OFF:
                 raise FenceError(
-                    f"{self._name()} reported power off and then on, so it is not trusted"
+                    f"{self._name()} reported power off and then on, so it is unreliable"
                 )
             elif boots and self._commanded.issuperset(boots):
                 before = PowerState.ON  # off by an earlier command that took effect late

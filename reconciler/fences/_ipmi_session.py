@@ -196,7 +196,7 @@ class IpmiSession:
                 # The last two errors come from a late answer to the login.
                 self.close(0.0)
                 if attempt.is_over():
-                    raise FenceError(f"{self._target}: it did not answer") from None
+                    raise FenceError(f"{self._target} did not answer") from None
                 self._timeout_s *= _TIMEOUT_FACTOR
             except Exception as error:
                 self.close(0.0)
@@ -210,7 +210,7 @@ def _no_ping() -> None:
 
 
 def _wait(attempt: Attempt, longest_s: float, rounds: int) -> float:
-    """Return the timeout for one response, leaving time for more `rounds` after a lost packet."""
+    """Return the timeout for one BMC response, leaving time to resend after a lost packet."""
     return max(_MIN_TIMEOUT_S, min(longest_s, attempt.remaining() / rounds))
 
 
@@ -255,7 +255,7 @@ def _fence_error(target: Target, error: Exception) -> FenceError:
     if isinstance(error, IpmiLongPasswordError):
         return FenceError(f"{target}: the password is longer than the 20 bytes that IPMI allows")
     if isinstance(error, RetryError | TimeoutError):
-        return FenceError(f"{target}: it did not answer")
+        return FenceError(f"{target} did not answer")
     if isinstance(error, CompletionCodeError):
         return FenceError(f"{target}: {error}")
     if isinstance(error, OSError):

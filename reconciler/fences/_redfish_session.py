@@ -38,8 +38,8 @@ _FOR_NOW = (409, 429, 503)
 # Known texts to recognise in an error response. The rest could contain anything, so it is not
 # shown.
 _REASONS = {
-    b"SessionLimitExceeded": "all its sessions are taken",
-    b"RAC0218": "all its sessions are taken",
+    b"SessionLimitExceeded": "the BMC has no free session",
+    b"RAC0218": "the BMC has no free session",
     b"PasswordChangeRequired": "the user must change the password first",
     b"InsufficientPrivilege": "the user lacks a privilege",
 }
@@ -323,7 +323,7 @@ def _held_back(text: bytes, attempt: Attempt, may_leave: Callable[[], None]) -> 
 
 
 class _Refused(FenceError):
-    """The service answered with an HTTP error status."""
+    """The BMC's Redfish service answered with an HTTP error status."""
 
     status = 0
 
@@ -333,7 +333,7 @@ class _RefusedForNow(_Refused, TryAgainError):
 
 
 class _UnreachableError(FenceError):
-    """There is no connection, so nothing was sent."""
+    """The connection to the BMC failed, so the request was not sent."""
 
 
 class _NoAnswer(TryAgainError):

@@ -1,4 +1,4 @@
-"""The source of a fence device's password, as a field of the types."""
+"""The spec field that says from which file or variable a fence device's password is read."""
 
 from pathlib import Path
 from typing import ClassVar

@@ -198,7 +198,7 @@ class AgentDevice:
         def may_start() -> float:
             left = valid_until - self._clock.now()
             if left <= 0:
-                raise FenceError("the right to fence ended before the command could be sent")
+                raise FenceError("the permission to fence expired before the command could be sent")
             wanted()
             self._commanded = frozenset(boots)
             return min(end, time.monotonic() + left)
@@ -208,7 +208,7 @@ class AgentDevice:
         if before is PowerState.ON:
             await self._switch(PowerState.OFF, end, may_start)
         elif await self._status(end) is not PowerState.OFF:
-            raise FenceError(f"{self._name()} reported power off and then on, so it is not trusted")
+            raise FenceError(f"{self._name()} reported power off and then on, so it is unreliable")
         elif boots and self._commanded.issuperset(boots):
             before = PowerState.ON  # off by an earlier command that took effect late
         took = (time.monotonic() - started) * 1000
@@ -284,7 +284,7 @@ class AgentDevice:
             return
         if self._settings.program in _NO_POWER_SWITCH or _is_fabric(await self._metadata(end)):
             raise FenceError(
-                f"{self._name()} does not switch the power: at most it disconnects a server, "
+                f"{self._name()} does not control power: at most it disconnects a server, "
                 "which then keeps running. Use the agent of its BMC, PDU, hypervisor or cloud"
             )
         self._switches_power = version
@@ -312,7 +312,7 @@ class AgentDevice:
 
     def _power(self, status: int, said: str) -> PowerState:
         if status not in (_ON, _OFF):
-            raise FenceError(f"{self._name()} status ended with {status}{said}")
+            raise FenceError(f"{self._name()} status exited with code {status}{said}")
         return PowerState.ON if status == _ON else PowerState.OFF
 
     async def _act(self, action: str, end: float) -> None:

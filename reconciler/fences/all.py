@@ -1,4 +1,4 @@
-"""Several fence devices that must all report off, for example one for each power supply."""
+"""A fence type that combines several devices, for example one for each power supply."""
 
 import asyncio
 import time
@@ -140,7 +140,7 @@ def _settings(device: dict[str, Any]) -> FenceType:
 
 
 class AllDevices:
-    """A `ports.power.FenceDevice` that combines several devices, each with its outlets."""
+    """A fence device that combines several devices, all of which must report power off."""
 
     def __init__(self, parts: tuple[tuple[str, FenceDevice], ...], timeout_s: float) -> None:
         self._parts, self._timeout_s = parts, timeout_s
@@ -204,7 +204,7 @@ class AllDevices:
         if off and len(off) < len(tests):
             ok = False
             details.insert(
-                0, f"{', '.join(off)} already reports off: does it belong to this server?"
+                0, f"{', '.join(off)} already reports power off; check that it supplies this server"
             )
         try:
             guid = _common([test.guid for test in tests])

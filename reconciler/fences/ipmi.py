@@ -52,7 +52,7 @@ class Ipmi(BmcSettings):
         "Cipher suite of the session.",
         default=None,
         example=3,
-        default_text="17, then 3 if that is refused",
+        default_text="cipher suite 17, or 3 if the BMC refuses 17",
     )
 
     @field_validator("address")

@@ -65,10 +65,10 @@ class PoisonPill(FenceType):
         example="/dev/disk/by-id/wwn-0x5",
     )
     server: Name = live_field(
-        "The server to fence, which must be the one whose spec contains this level.", example="n1"
+        "The server to fence. It must be the Server whose spec lists this device.", example="n1"
     )
     timeout: Annotated[Duration, Field(ge=1, le=300)] = live_field(
-        "Timeout for the fence. If the required wait is longer, no pill is written.",
+        "Timeout for the fence. If the watchdog would need longer, no poison pill is written.",
         default=60.0,
         example="60s",
     )
@@ -130,10 +130,10 @@ class PoisonPillDevice:
         raise FenceError("a poison pill cannot tell whether the power is on")
 
     async def power_on(self) -> None:
-        raise FenceError("a poison pill cannot switch a server on")
+        raise FenceError("a poison pill cannot power a server on")
 
     async def power_cycle(self) -> None:
-        raise FenceError("a poison pill cannot switch a server on")
+        raise FenceError("a poison pill cannot power a server on")
 
     async def identify(self, seconds: int) -> None:
         raise FenceError(f"a disk has no locator LED (asked for {seconds} s)")
@@ -158,7 +158,7 @@ class PoisonPillDevice:
                 # This boot is newer or much older, so its end would prove nothing about the boots
                 # to be fenced.
                 text = (
-                    f"the watchdog promise on the disk is from boot {promise['boot_id']}, "
+                    f"the watchdog record on the disk is from boot {promise['boot_id']}, "
                     "which is not the boot that is being fenced"
                 )
                 raise FenceError(text)
@@ -166,8 +166,9 @@ class PoisonPillDevice:
             left = valid_until - self._clock.now()
             if wait > left:
                 raise FenceError(
-                    f"a pill needs {wait:.1f} s, and the right to fence lasts {left:.1f} s more: "
-                    "a shorter watchdog or mailbox time helps"
+                    f"a poison pill needs {wait:.1f} s, "
+                    f"but the permission to fence expires in {left:.1f} s: "
+                    "shorten the watchdog or mailbox timeout"
                 )
             attempt.check()
             wanted()
@@ -181,7 +182,7 @@ class PoisonPillDevice:
                 if any(now[term] != promise[term] for term in ("watchdog_s", "patience_s")):
                     # The promise changed before the server could see the pill, so the waiting time
                     # was calculated from stale values.
-                    raise FenceError(f"{self._settings.server} changed its promise meanwhile")
+                    raise FenceError(f"{self._settings.server} changed its watchdog settings")
                 if disk.promise() != now:
                     text = (
                         f"{self._settings.server} still writes to the disk, so it is still running"
@@ -230,7 +231,7 @@ class _Disk:
                 self._number = number
                 return note
         raise FenceError(
-            f"{self._settings.server} has written no watchdog promise to {self._settings.disk}"
+            f"{self._settings.server} has recorded no watchdog settings on {self._settings.disk}"
         )
 
     def write_pill(self, boot_id: str) -> None:
@@ -240,7 +241,7 @@ class _Disk:
         """
         if self._number is None:
             raise FenceError(
-                "the server's watchdog promise must be read before a poison pill is written"
+                "the server's watchdog settings must be read before a poison pill is written"
             )
         block = write_note({"boot_id": boot_id, "nonce": token_hex(8)})
         self._buffer[:] = block
@@ -264,7 +265,7 @@ class _Disk:
 
 
 def _wait_s(promise: dict[str, Any]) -> float:
-    """Return the seconds after which the server is reset, even if it cannot read the pill.
+    """Return the seconds after which the watchdog has reset the server, even without disk access.
 
     The time includes a margin in case the target's clock runs slow and this server's clock runs
     fast.

@@ -72,7 +72,7 @@ class Redfish(BmcSettings):
         default=None,
         pattern=r"^/",
         example="/etc/clusterctl/pki/bmc-ca.crt",
-        default_text="the authorities that this machine trusts",
+        default_text="the system's trusted CA certificates",
     )
     system: Annotated[str, AfterValidator(_redfish_path)] | None = live_field(
         "Path of the system, for a BMC that has several.",
@@ -104,7 +104,7 @@ class Redfish(BmcSettings):
 
 
 class RedfishDevice(BmcDevice[Redfish, "RedfishSession"]):
-    """`ports.power.FenceDevice` for one BMC."""
+    """A fence device that controls a server's power through its BMC, using Redfish."""
 
     what = "Redfish"
     identity = "UUID"

@@ -12,7 +12,7 @@ from specs.program import DEFAULT_PATH, Argument, VariableName
 
 def _word(text: str) -> str:
     if text.startswith("-") or " " in text:
-        raise ValueError(f"{text[:60]!r} is not a name: it has a blank, or begins with -")
+        raise ValueError(f"{text[:60]!r} must not contain a space or begin with -")
     return text
 
 

@@ -38,7 +38,7 @@ class MirrorMonitor(MonitorType):
         return await site.host.mirrors.view(self.resource)
 
     def bad(self, reason: str) -> Sample:
-        """Return a probe result that is a warning or a fault, as the field `broken` selects."""
+        """Return a warning or a fault for a degraded mirror, as the field `broken` selects."""
         if self.broken == "fault":
             return Sample(False, reason)
         return Sample(True, reason, warning=True)
@@ -59,7 +59,9 @@ class PairMonitor(MirrorMonitor):
         parts = different_parts(view)
         if not parts or not found.healthy or found.warning:
             return found
-        text = f"the last comparison found {parts} different part{'s' if parts > 1 else ''}"
+        text = (
+            f"the last mirror verification found {parts} differing part{'s' if parts > 1 else ''}"
+        )
         command = f"clusterctl mirror resync {self.resource} --checksum"
         if self.repair == "none":
             return self.bad(f"{text}: {command}")
@@ -87,7 +89,7 @@ def state_of(monitor: MirrorMonitor, view: EngineView) -> Sample:
     if view.over:
         return Sample(False, view.over)
     if view.suspended:
-        return Sample(False, "writes wait until the store records which side is current")
+        return Sample(False, "writes are blocked until the store records the up-to-date side")
     connected, problem = bool(details.get("connected")), str(details.get("problem", ""))
     missing = int(details.get("bytes_to_copy", 0) or 0)
     if not view.serves:
@@ -97,24 +99,24 @@ def state_of(monitor: MirrorMonitor, view: EngineView) -> Sample:
         return monitor.bad(f"{verdict}: {details.get('verdict_reason', '')}")
     if not connected:
         more = f", {problem}" if problem else ""
-        return monitor.bad(f"the other side is unreachable{more}; {_size(missing)} differ")
+        return monitor.bad(f"the mirror's other side is unreachable{more}; {_size(missing)} differ")
     if details.get("stage") != "both":
         return Sample(
             True, f"the secondary is resynchronising; {_size(missing)} are left", warning=True
         )
-    return Sample(True, "both sides are in sync")
+    return Sample(True, "both sides of the mirror are in sync")
 
 
 def _follows(monitor: MirrorMonitor, view: EngineView, connected: bool, missing: int) -> Sample:
     if view.header.isolated:
-        return monitor.bad("this side is isolated as a snapshot")
+        return monitor.bad("this side of the mirror is detached as a snapshot")
     if not connected:
-        return monitor.bad("no primary is connected to this side")
+        return monitor.bad("this side of the mirror is not connected to a primary")
     if not view.header.consistent:
         return Sample(
-            True, f"this side is resynchronising; {_size(missing)} are left", warning=True
+            True, f"this copy is resynchronising; {_size(missing)} are left", warning=True
         )
-    return Sample(True, "this side is the secondary")
+    return Sample(True, "this server is the mirror's secondary")
 
 
 def _size(size: int) -> str:

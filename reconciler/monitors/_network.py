@@ -28,7 +28,7 @@ def _host(text: str) -> str:
     with suppress(ValueError):
         return parse_address(text)
     if len(text) > 253 or not _HOST_NAME.fullmatch(text):
-        raise ValueError(f"{text[:60]!r} is neither an address nor a host name; write no port here")
+        raise ValueError(f"{text[:60]!r} is neither an address nor a host name; omit any port")
     return text
 
 
@@ -66,7 +66,7 @@ def secret_setting(source: SecretSource | None) -> dict[str, str] | None:
 
 
 class NetworkMonitor(ResultMonitor):
-    """Runs the same probe against each of its addresses."""
+    """Base class of monitors that run the same probe against each address of a service."""
 
     probe_name: ClassVar[str] = ""
     """The name of the probe, if it differs from the name of the type."""
@@ -178,7 +178,7 @@ class Login(NetworkMonitor):
     @model_validator(mode="after")
     def _whole_login(self) -> Self:
         if self.password and not self.user:
-            raise ValueError("a password needs a user")
+            raise ValueError("the field password requires the field user")
         if self.user and not self.password and self.needs_password:
             raise ValueError("a user needs a password, such as password: {file: /path}")
         remote = [place for place in self.places() if not _is_local(place)]
@@ -231,7 +231,7 @@ def expiry_field() -> float:
 
 
 class Certificate(NetworkMonitor):
-    """Adds the checks of the server's certificate."""
+    """Adds the fields that control how the server's TLS certificate is verified."""
 
     verify_tls: bool = verify_field()
     ca_file: Directory | None = ca_field()

@@ -20,13 +20,13 @@ class OfResource(MonitorType):
         "Resource that is checked.",
         default=None,
         example="office-shares",
-        default_text="the target, if that is a resource",
+        default_text="the monitor's target, if that is a resource",
     )
 
     @model_validator(mode="after")
     def _names_a_resource(self) -> Self:
         if self.resource is None and not self.target.startswith("resource/"):
-            raise ValueError(f"say which {self.watches} is checked: set the field resource")
+            raise ValueError(f"set the field resource to the {self.watches} that is to be checked")
         return self
 
     @property

@@ -80,11 +80,11 @@ class ResultMonitor(MonitorType):
     )
 
     def reactions(self) -> Mapping[str, Reaction]:
-        """Return this type's reaction to each result code."""
+        """Return this monitor type's default reaction, such as warn, to each probe result."""
         return REACTIONS
 
     async def probe(self, site: Site, name: str, settings: Mapping[str, Any]) -> Sample:
-        """Run one probe, and apply the reaction to its result."""
+        """Run one probe, and apply the reaction that is configured for its result code."""
         return self.react(await site.probes.run(name, settings, self.timeout))
 
     def react(self, sample: Sample) -> Sample:

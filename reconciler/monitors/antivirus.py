@@ -47,7 +47,7 @@ class Antivirus(ResultMonitor):
     socket: Directory = monitor_field(
         "Unix socket of clamd, unless `port` is given.", default="/run/clamav/clamd.ctl"
     )
-    address: Host = monitor_field("Address that `port` is on.", default="127.0.0.1")
+    address: Host = monitor_field("Address of the scanner, if `port` is set.", default="127.0.0.1")
     port: Port | None = monitor_field("TCP port of the scanner.", default=None, example=3310)
     processes: Annotated[tuple[Line, ...], Field(max_length=16)] = monitor_field(
         "Names of processes that must run. Required for officescan.",
@@ -64,7 +64,7 @@ class Antivirus(ResultMonitor):
     @model_validator(mode="after")
     def _something_to_check(self) -> Self:
         if self.product == "officescan" and not self.processes:
-            raise ValueError("officescan needs the names of its processes")
+            raise ValueError("product officescan requires the names of its processes")
         return self
 
     async def sample(self, site: Site) -> Sample:

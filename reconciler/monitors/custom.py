@@ -1,4 +1,4 @@
-"""Runs your own command, and judges it by its exit code."""
+"""Runs a user-supplied command as a health check, and evaluates its exit code."""
 
 from typing import Annotated, ClassVar, Literal
 

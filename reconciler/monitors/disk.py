@@ -67,7 +67,7 @@ class Disk(MonitorType):
         "Block device that is read.", default=None, example="/dev/disk/by-id/wwn-0x6001405a3f1e22bd"
     )
     size: Annotated[ByteSize, Field(ge=BLOCK, le=64 << 20), AfterValidator(_whole_blocks)] = (
-        monitor_field("Bytes that are written and read.", default=2 << 20)
+        monitor_field("Number of bytes that each probe writes and reads.", default=2 << 20)
     )
     when_full: Literal["fault", "ignore"] = monitor_field(
         "Whether a full disk is a fault.", default="fault"

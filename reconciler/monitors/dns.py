@@ -33,9 +33,9 @@ class Dns(NetworkMonitor):
 
     type: Literal["dns"] = type_field("dns", impact="monitor")
     port: Port = port_field(53)
-    name: Host = monitor_field("Name to query.", example="www.example.org")
+    name: Host = monitor_field("DNS name to query.", example="www.example.org")
     record: Literal["A", "AAAA", "CAA", "CNAME", "MX", "NS", "PTR", "SOA", "SRV", "TXT"] = (
-        monitor_field("Type of the record.", default="A")
+        monitor_field("DNS record type to query.", default="A")
     )
     expect: Annotated[tuple[Line, ...], Field(max_length=32)] = monitor_field(
         "Values that must be in the answer, in zone file syntax.",

@@ -34,7 +34,7 @@ class External(MonitorType):
 
     type: Literal["external"] = type_field("external", aliases, impact="monitor")
     expires_after: Annotated[Duration, Field(ge=5, le=30 * 86400)] = monitor_field(
-        "Time after which a failure ends unless it is posted again.", default=600.0
+        "Time after which a reported failure expires, unless it is reported again.", default=600.0
     )
 
     async def sample(self, site: Site) -> Sample:

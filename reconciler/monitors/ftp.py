@@ -36,7 +36,7 @@ class Ftp(StartTlsMonitor):
     type: Literal["ftp"] = type_field("ftp", aliases, impact="monitor")
     directory: Line = monitor_field("Directory that is listed; choose a small one.", default=".")
     write: bool = monitor_field(
-        "Also store a hidden file of 4 KiB there and delete it, which finds a full disk.",
+        "Also upload and delete a hidden file of 4 KiB in `directory`, to detect a full disk.",
         default=False,
     )
 

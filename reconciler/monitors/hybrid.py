@@ -39,5 +39,5 @@ class Hybrid(PairMonitor):
         if view is not None:
             return await self.pair(site, view)
         if self.timing == "always":
-            return Sample(True, "this is not the current server of its server group")
-        return Sample(False, "its engine does not run here")
+            return Sample(True, "the shared disk is not assigned to this server")
+        return Sample(False, "the mirror engine is not running on this server")

@@ -29,7 +29,7 @@ class Imap(StartTlsMonitor):
     ports: ClassVar[tuple[int, int]] = (143, 993)
 
     type: Literal["imap"] = type_field("imap", aliases, impact="monitor")
-    mailbox: Line = monitor_field("Mailbox that is opened.", default="INBOX")
+    mailbox: Line = monitor_field("IMAP mailbox that the probe opens.", default="INBOX")
 
     def settings(self, site: Site) -> dict[str, Any]:
         return {**super().settings(site), "mailbox": self.mailbox}

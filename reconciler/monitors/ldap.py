@@ -29,7 +29,7 @@ class Ldap(StartTlsMonitor):
 
     type: Literal["ldap"] = type_field("ldap", impact="monitor")
     base: Line | None = monitor_field(
-        "Entry that must exist.",
+        "Distinguished name of the LDAP entry that must exist.",
         default=None,
         example="dc=example,dc=org",
         default_text="the root entry",

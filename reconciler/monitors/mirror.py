@@ -43,5 +43,5 @@ class Mirror(PairMonitor):
     async def sample(self, site: Site) -> Sample:
         view = await self.engine(site)
         if view is None:
-            return Sample(False, "its engine does not run here")
+            return Sample(False, "the mirror engine is not running on this server")
         return await self.pair(site, view)

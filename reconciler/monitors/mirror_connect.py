@@ -43,11 +43,11 @@ class MirrorConnect(MirrorMonitor):
     async def sample(self, site: Site) -> Sample:
         view = await self.engine(site)
         if view is None and self.timing == "always" and self._is_shared(site):
-            return Sample(True, "this is not the current server of its server group")
+            return Sample(True, "the shared disk is not assigned to this server")
         addresses = [str(one) for one in view.details.get("peers", ())] if view else []
         if not addresses:
             raise ProbeUnavailable(
-                f"no engine on this server reports the network paths of {self.resource}"
+                f"no mirror engine on this server reports the network paths of {self.resource}"
             )
         found = await asyncio.gather(*(self._echo(site, address) for address in addresses))
         if any(sample.healthy is None for sample in found):

@@ -31,7 +31,7 @@ class Checks(Model):
         "A sensor is within `thermalMargin` of its critical temperature.", default="move"
     )
     memory_pressure: Reaction = monitor_field(
-        "Programs wait for memory longer than `maxMemoryStall`, and under a tenth is available.",
+        "Memory pressure exceeds `maxMemoryStall`, and less than 10 % of memory is available.",
         default="move",
     )
     time: Reaction = monitor_field("The clock is not synchronised.", default="warn")
@@ -61,7 +61,7 @@ class ServerHealth(MonitorType):
     added_fields: ClassVar[frozenset[str]] = frozenset({"ignore_sensors"})
 
     type: Literal["server-health"] = type_field("server-health", impact="monitor")
-    checks: Checks = monitor_field("The reaction to each kind of finding.", default_factory=Checks)
+    checks: Checks = monitor_field("The reaction to each kind of problem.", default_factory=Checks)
     file_systems: tuple[Directory, ...] = monitor_field(
         "Directories on the server's own file systems; not on disks that move with a group.",
         default=("/", "/var"),
@@ -72,7 +72,7 @@ class ServerHealth(MonitorType):
         "Minimum free space on each of `fileSystems`.", default=256 * 2**20
     )
     error_window: Annotated[Duration, Field(ge=1)] = monitor_field(
-        "Time for which a disk error counts as a finding.", default=3600.0
+        "How long the server counts as unhealthy after a disk error.", default=3600.0
     )
     max_corrected_errors: int = monitor_field(
         "Maximum number of corrected errors of one memory controller, in the last day or on an "
@@ -99,7 +99,7 @@ class ServerHealth(MonitorType):
         le=100,
     )
     units: tuple[str, ...] = monitor_field(
-        "systemd units whose failure counts as a finding; * matches any text.",
+        "systemd units whose failure makes the server unhealthy; * matches any text.",
         default=("*",),
         max_length=100,
     )

@@ -55,7 +55,7 @@ class Service(MonitorType):
         return (("resource", self.resource),) if self.resource else ()
 
     def blind_to(self, resource: ResourceSpec) -> str:
-        return "" if resource.system_unit else "unit of systemd"
+        return "" if resource.system_unit else "systemd unit"
 
     async def sample(self, site: Site) -> Sample:
         unit = self.unit or self._of_resource(site)
@@ -64,13 +64,13 @@ class Service(MonitorType):
             case UnitState.ACTIVE:
                 return Sample(True, f"{unit} is active")
             case UnitState.BUSY:
-                return Sample(None, f"systemd is busy with {unit}")
-        how = "was stopped by somebody" if view.by_hand else view.ended
+                return Sample(None, f"systemd is starting or stopping {unit}")
+        how = "was stopped manually" if view.by_hand else view.ended
         return Sample(False, f"{unit} is not active" + (f": it {how}" if how else ""))
 
     def _of_resource(self, site: Site) -> str:
         resource = site.resources.get(self.resource or "")
         unit = resource.spec.system_unit if resource else ""
         if not unit:
-            raise ProbeUnavailable(f"resource {self.resource} has no unit of systemd")
+            raise ProbeUnavailable(f"resource {self.resource} has no systemd unit")
         return unit

@@ -55,5 +55,5 @@ class Userspace(ResultMonitor):
                 # The probe process has ordinary priority too. A monitor with a shorter timeout may
                 # have had it replaced, so retry with the remaining time.
                 left_s = end - time.monotonic()
-        reason = f"no ordinary process answered within {self.timeout:g} s"
+        reason = f"no test process of normal priority responded within {self.timeout:g} s"
         return self.react(Sample(False, reason, result=Result.TIMEOUT.value))

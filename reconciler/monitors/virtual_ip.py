@@ -54,8 +54,8 @@ class VirtualIp(OfResource):
         }
         asked = await site.probes.run("command", settings, half)
         if asked.exit_code == 1:
-            return Sample(False, f"the neighbour does not route {address} here", asked.output)
+            return Sample(False, f"the router does not route {address} here", asked.output)
         if not asked.healthy:
-            reason = f"the neighbour cannot be asked: {asked.reason}"
+            reason = f"the router could not be queried: {asked.reason}"
             return replace(found, reason=reason, output=asked.output, warning=True)
         return found

@@ -44,7 +44,7 @@ class VirtualMachine(MonitorType):
     type: Literal["virtual-machine"] = type_field("virtual-machine", aliases, impact="monitor")
     resource: Name = monitor_field("The virtual machine.", example="mail")
     sign: Literal["none", "guest-agent", "heartbeat"] = monitor_field(
-        "What the guest must do to count as alive.", default="none", example="guest-agent"
+        "How the guest must show that it is alive.", default="none", example="guest-agent"
     )
 
     def resources(self) -> tuple[tuple[str, str], ...]:
@@ -73,9 +73,9 @@ class VirtualMachine(MonitorType):
             if status in (DomainState.BUSY, DomainState.MOVED, DomainState.UNDEFINED):
                 return Sample(None, f"libvirt reports the machine as {status}")
         if status != "running":
-            return Sample(False, f"the machine is {status or 'not there'}")
+            return Sample(False, f"the virtual machine is {status or 'not running'}")
         if self.sign == "none":
-            return Sample(True, "the machine runs")
+            return Sample(True, "the virtual machine is running")
         return await self._sign_of(machines, claim.domain if claim else "")
 
     async def _sign_of(self, machines: VirtualMachines, domain: str) -> Sample:

@@ -32,7 +32,7 @@ class Webotx(CommandMonitor):
 
     type: Literal["webotx"] = type_field("webotx", aliases, impact="monitor")
     home: Directory = monitor_field("Installation directory.", default="/opt/WebOTX")
-    domain: Word = monitor_field("Name of the domain.", default="domain1")
+    domain: Word = monitor_field("Name of the WebOTX domain.", default="domain1")
 
     async def sample(self, site: Site) -> Sample:
         settings = self.settings([f"{self.home}/bin/otxadmin", "list-domains"], (self.domain,))

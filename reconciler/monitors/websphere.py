@@ -36,7 +36,7 @@ class Websphere(CommandMonitor):
 
     type: Literal["websphere"] = type_field("websphere", aliases, impact="monitor")
     profile: Directory = monitor_field(
-        "Directory of the profile.", example="/opt/IBM/WebSphere/AppServer/profiles/AppSrv01"
+        "WebSphere profile path.", example="/opt/IBM/WebSphere/AppServer/profiles/AppSrv01"
     )
     application_server: Word = monitor_field("Name of the application server.", default="server1")
     login_retry: Annotated[Duration, Field(ge=1)] = monitor_field(

@@ -38,13 +38,13 @@ class Claims(Protocol):
         ...
 
     def put(self, resource: str, claim: ResourceClaim) -> None:
-        """Record a claim, or replace it."""
+        """Save or replace the local record (claim) of what a resource uses on this server."""
         ...
 
     async def drop(self, resource: str) -> None:
-        """Delete a resource's claim. It is not an error if there is none."""
+        """Delete the local record (claim) of what a resource uses, if there is one."""
         ...
 
     async def changed(self) -> None:
-        """Wait for the next change of a claim."""
+        """Wait until the local record (claim) of a resource changes."""
         ...

@@ -12,7 +12,7 @@ class Clock(Protocol):
         ...
 
     def wall(self) -> float:
-        """Return the seconds since 1970, for people to read. Decisions never use them."""
+        """Return the wall-clock time in seconds since 1970. It is for display only."""
         ...
 
     async def sleep(self, seconds: float) -> None:

@@ -38,11 +38,11 @@ class ConfigFiles(Protocol):
         ...
 
     async def save_baseline(self, resource: str, baseline: Baseline) -> None:
-        """Store a baseline so that it survives a power loss."""
+        """Durably save the state of the files at their last synchronisation (the baseline)."""
         ...
 
     async def baseline_names(self) -> tuple[str, ...]:
-        """Return the resources that have a baseline here, including deleted ones."""
+        """Return the resources, even deleted ones, whose last synchronised state is saved here."""
         ...
 
     async def conflicts(self, resource: str, selections: tuple[Selection, ...]) -> Conflicts:
@@ -60,5 +60,5 @@ class ConfigFiles(Protocol):
         ...
 
     def watch(self, scan: Scan, wake: Callable[[], None]) -> Callable[[], None]:
-        """Call `wake` after each change since the scan. Return a function that stops the watch."""
+        """Call `wake` whenever a scanned file changes. Return a function that ends the watch."""
         ...

@@ -69,7 +69,7 @@ class Disks(Protocol):
     """
 
     def claims(self) -> Mapping[str, Claim]:
-        """Return the disk claims by resource, including those from before an agent restart."""
+        """Return the records of the disks in use here, by resource. They survive agent restarts."""
         ...
 
     def claim(self, resource: str, claim: Claim) -> None: ...
@@ -145,13 +145,13 @@ class Consents(Protocol):
     """
 
     async def begin(self, resource: str, group: str, epoch: int) -> None:
-        """Create the record for a new disk, with no consent used yet, unless it exists."""
+        """Create a new disk's record of used `formatConsent` values, unless the record exists."""
         ...
 
     async def check(
         self, resource: str, group: str, epoch: int, consent: str, *, disk: str = ""
     ) -> None:
-        """Raise `ConsentRefused` if this format consent was used before. Record nothing."""
+        """Raise `ConsentRefused` if this `formatConsent` value was used before. Record nothing."""
         ...
 
     async def use(
@@ -175,12 +175,12 @@ class Consents(Protocol):
     async def spend(
         self, resource: str, group: str, epoch: int, consent: str, *, disk: str = ""
     ) -> None:
-        """Mark the consent as used, if it is not already."""
+        """Mark a `formatConsent` value as used, so that it can no longer permit a `mkfs`."""
         ...
 
 
 class NoConsents:
-    """The implementation of `Consents` without a store: no disk can be formatted."""
+    """A `Consents` for use without a store. It never permits formatting a disk."""
 
     async def begin(self, resource: str, group: str, epoch: int) -> None:
         """Do nothing, since there is no store."""

@@ -89,13 +89,13 @@ class Domains(Protocol):
     """
 
     def claims(self) -> Mapping[str, DomainClaim]:
-        """Return the domain claims by resource, including those of earlier agent processes."""
+        """Return the libvirt domain that each resource manages, even after an agent restart."""
         ...
 
     def claim(self, resource: str, claim: DomainClaim) -> None:
-        """Record that a resource manages a domain.
+        """Record that a resource manages a libvirt domain.
 
-        From now on, the dead-man switch kills the domain together with the resource's group.
+        From now on, the domain is killed with the rest of its group if the dead-man timer expires.
         """
         ...
 

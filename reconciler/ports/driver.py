@@ -28,7 +28,7 @@ class Permit:
     def check(self) -> None:
         """Raise `PermitExpired` unless the permit is valid now."""
         if not self.is_valid():
-            raise PermitExpired(f"permit for epoch {self.epoch} is not valid any more")
+            raise PermitExpired(f"the permission to start at epoch {self.epoch} has expired")
 
 
 class ResourceState(StrEnum):
@@ -119,7 +119,7 @@ class Driver(Protocol):
         ...
 
     async def changed(self) -> None:
-        """Wait until the kernel reports something that may have changed the state."""
+        """Wait for a kernel event that may have changed the resource's state."""
         ...
 
     async def close(self) -> None:
@@ -129,7 +129,7 @@ class Driver(Protocol):
 
 @runtime_checkable
 class Refreshes(Protocol):
-    """A driver whose `observe` may return the result of an earlier, periodic check."""
+    """A resource driver that caches the result of a periodic check, and can repeat it on demand."""
 
     async def refresh(self, permit: Permit) -> bool:
         """Repeat the periodic check now. Return False if it finds the resource down."""
@@ -138,7 +138,7 @@ class Refreshes(Protocol):
 
 @runtime_checkable
 class Kills(Protocol):
-    """A driver that can cut a graceful stop short."""
+    """A resource driver that can kill its resource instead of waiting for a graceful stop."""
 
     async def kill(self, epoch: int) -> None:
         """Kill the resource's processes that were started at `epoch` or earlier.

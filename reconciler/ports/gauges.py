@@ -7,7 +7,7 @@ from reconciler.decide.records.storage_facts import StorageFacts
 
 
 class Gauges(Protocol):
-    """The measurements of this server."""
+    """Measures properties of this server, such as fsync latency and boot time, for `doctor`."""
 
     async def fsync_ms(self) -> float:
         """Return the duration of the slowest of several durable writes. Raises `OSError`."""
@@ -33,7 +33,7 @@ class Gauges(Protocol):
         ...
 
     def store_member(self) -> MemberFacts | None:
-        """Return the settings of this server's store member, or None if unknown."""
+        """Return the settings of this server's etcd member, or None if they are unknown."""
         ...
 
     async def tested_store_member(self) -> MemberFacts | None:

@@ -44,10 +44,10 @@ class DiskGone(HostError):
 
 @dataclass(frozen=True, slots=True)
 class HeldAddress:
-    """One address that an interface of this server has now.
+    """An IP address that is currently configured on an interface of this server.
 
-    `owner` is the resource that added it, and `epoch` the one it was added at. `owner` is None if
-    another program configured the address, and "" if it has our mark but its owner is unknown.
+    `owner` is the resource that added it, and `epoch` the epoch at that time. `owner` is None if
+    another program configured the address, and "" if the cluster added it for an unknown resource.
     """
 
     address: str
@@ -173,7 +173,7 @@ class StopPlan:
 
 
 class RunnerState(StrEnum):
-    """The state of a runner. LOST means that it died without stopping its workload cleanly."""
+    """The state of a supervisor process. LOST means that it died without stopping its workload."""
 
     ABSENT = "absent"
     RUNNING = "running"
@@ -184,7 +184,7 @@ class RunnerState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class RunnerView:
-    """The recorded and observed state of one runner.
+    """The recorded and observed state of one supervisor process (runner) and its workload.
 
     `exit_code` is negative for a signal, as in `subprocess`. `left` counts the remaining processes
     of a lost runner's workload, or is None if that is unknown. `is_held` means that the runner
@@ -204,7 +204,7 @@ class Runners(Protocol):
     """The process supervisors (runners) of this server, by name. They outlive the agent."""
 
     def names(self) -> tuple[str, ...]:
-        """Return the names of all runners that are running or not cleaned up, from any agent."""
+        """Return the names of all supervisor processes that run or have left state behind."""
         ...
 
     async def prepare(self) -> None:
@@ -215,7 +215,7 @@ class Runners(Protocol):
         """Fork a supervisor and preload a program that will probably be started soon."""
 
     async def observe(self, name: str) -> RunnerView:
-        """Return the state of the named runner, even if an earlier agent process started it."""
+        """Return the state of a workload's supervisor, even if an earlier agent started it."""
         ...
 
     async def start(self, name: str, workload: Workload, permit: Permit) -> None:
@@ -274,7 +274,7 @@ class Scripts(Protocol):
 
 
 class Host(Protocol):
-    """The operating system of this server."""
+    """The operating system interfaces that resource types use: network, processes, disks, etc."""
 
     @property
     def network(self) -> Network: ...

@@ -1,4 +1,4 @@
-"""What is installed on this server: programs, users, files, devices.
+"""Checks what is installed on this server: programs, users, files and devices.
 
 `adapters.linux.inventory` implements this port; tests have their own implementation. Nothing is
 started or changed.

@@ -1,4 +1,4 @@
-"""What this server must remember when its agent, or the server itself, restarts."""
+"""The local state that must survive a restart of the agent or a reboot of the server."""
 
 from collections.abc import Mapping
 from typing import Any, Protocol
@@ -14,7 +14,7 @@ class LocalState(Protocol):
         ...
 
     def drop_epoch(self, group: str, epoch: int) -> None:
-        """Record that this epoch must not be activated here again, at least in this boot."""
+        """Record that the group must not start here again at this epoch, at least in this boot."""
         ...
 
     def known_store(self) -> KnownStore | None:
@@ -39,7 +39,7 @@ class LocalState(Protocol):
         ...
 
     def remember_machine_actions(self, actions: tuple[PastAction, ...]) -> None:
-        """Replace the saved final actions."""
+        """Save the list of recent recovery actions, such as reboots, that this server took."""
         ...
 
     def started_groups(self) -> Mapping[str, Mapping[str, Any]]:

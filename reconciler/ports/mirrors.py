@@ -120,7 +120,7 @@ class Mirrors(Protocol):
         ...
 
     async def view(self, name: str) -> EngineView | None:
-        """Return what the engine reports, or None if none runs."""
+        """Return the status of the mirror's replication process, or None if it is not running."""
         ...
 
     async def prepare(self, name: str, named: str) -> str:
@@ -152,7 +152,7 @@ class Mirrors(Protocol):
         ...
 
     async def quit(self, name: str) -> None:
-        """Terminate the engine, if there is one and it is not primary, and wait for its exit."""
+        """Stop the mirror's replication process unless it is primary, and wait for its exit."""
         ...
 
     async def abort(self, name: str, reason: str) -> None:
@@ -160,7 +160,7 @@ class Mirrors(Protocol):
         ...
 
     async def attend(self, name: str, decide: Decide) -> None:
-        """Answer the mirror engine's requests with `decide`, until the engine exits."""
+        """Pass the mirror engine's requests for store updates to `decide`, until it exits."""
         ...
 
     async def changed(self, name: str) -> None:
@@ -170,7 +170,7 @@ class Mirrors(Protocol):
 
 @runtime_checkable
 class DiskBindings(Protocol):
-    """Extra methods of `Mirrors` implementations that record which disk their metadata is for."""
+    """Optional methods of `Mirrors` that track which disk each mirror's metadata belongs to."""
 
     async def retire_unbound(self, in_use: frozenset[str]) -> None:
         """Retire mirror metadata that does not record which disk it belongs to.
@@ -203,7 +203,7 @@ class RecordUnavailable(Exception):
 
 
 class RecordLost(Exception):
-    """This server no longer owns the group at this epoch, or the record forbids the change."""
+    """A mirror's record was not changed: this server lost the group, or the change is invalid."""
 
 
 class MirrorRecords(Protocol):
@@ -248,7 +248,7 @@ class NoRecords:
     """The implementation of `MirrorRecords` without a store: no side can become primary."""
 
     def note_handover(self, resource: str, epoch: int) -> None:
-        """Do nothing: without a store no group is released."""
+        """Do nothing, because there is no store in which to record the handover."""
 
     async def read(self, resource: str) -> Current | None:
         raise RecordUnavailable(f"the mirror record of {resource} is unavailable without a store")

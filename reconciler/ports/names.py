@@ -59,5 +59,5 @@ class Names(Protocol):
         ...
 
     async def withdraw(self, servers: NameServers, wanted: HostName, epoch: int) -> None:
-        """Remove the records, unless a later epoch has published them."""
+        """Delete the name's DNS records, unless a later owner of the group has published them."""
         ...

@@ -55,11 +55,11 @@ class Peers(Protocol):
         ...
 
     def end_frozen(self, groups: Sequence[str]) -> None:
-        """Kill these groups while they are frozen, because they will not run here any more."""
+        """Kill the frozen processes of these groups, which will not run on this server any more."""
         ...
 
     def report(self, *, store: str, proven_at: float | None, generation: int = 0) -> None:
-        """Report the store's state, and the send time of the last confirmed lease renewal.
+        """Tell the heartbeat daemon the store's state and the time of the last lease renewal.
 
         `proven_at` is in monotonic seconds; None means that nothing new is proven. The report is
         also the agent's sign of life. The heartbeats carry the store's `generation`.

@@ -7,7 +7,7 @@ from typing import Any, Protocol, runtime_checkable
 
 
 class PowerState(StrEnum):
-    """The state that a fence device reports."""
+    """The power state of a server, as a fence device reports it."""
 
     ON = "on"
     OFF = "off"
@@ -51,7 +51,7 @@ Wanted = Callable[[], None]
 
 
 def always() -> None:
-    """Do nothing. This is the `Wanted` check for a power-off that cannot be cancelled."""
+    """Do nothing. This is the cancellation check for a power-off that cannot be cancelled."""
 
 
 class FenceDevice(Protocol):
@@ -111,7 +111,7 @@ class WatchableDevice(Protocol):
 
 
 class Power(Protocol):
-    """Builds devices from the `fencing.levels` of a Server spec."""
+    """Creates fence devices from the `fencing.levels` of a Server spec."""
 
     def device(self, level: Mapping[str, Any], guid: str | None = None) -> FenceDevice:
         """Return the fence device for one fencing level.
@@ -129,5 +129,5 @@ class Power(Protocol):
         ...
 
     def tells_whose(self, level: Mapping[str, Any]) -> bool:
-        """Return whether the device can report a GUID. See `plugin.FenceType.tells_whose`."""
+        """Return whether the fence device can identify its server by reporting a system GUID."""
         ...

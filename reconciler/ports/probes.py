@@ -11,7 +11,7 @@ from typing import Any, Protocol
 
 
 class ProbeUnavailable(Exception):
-    """The probe could not be made at all, so it says nothing about its target."""
+    """The probe could not be run, so the health of its target is unknown."""
 
 
 class ProbesHung(ProbeUnavailable):

@@ -46,7 +46,7 @@ class Footprint:
 
 
 class Processes(Protocol):
-    """Manages processes outside runners. Every method has a timeout, and raises `HostError`.
+    """Manages unsupervised processes. Every method has a timeout, and raises `HostError`.
 
     A container belongs to the first resource that tracked its name. Other resources do not see that
     container.

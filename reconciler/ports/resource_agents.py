@@ -73,7 +73,7 @@ class ResourceAgents(Protocol):
         ...
 
     async def start(self, call: AgentCall, permit: Permit) -> None:
-        """Run the `start` action under the resource's runner, which adopts its daemons."""
+        """Run the OCF `start` action under a supervisor process, which adopts any daemons."""
         ...
 
     async def run(self, call: AgentCall) -> Sample:
@@ -95,7 +95,7 @@ class ResourceAgents(Protocol):
         ...
 
     def note(self, resource: str, heard: Heard | None) -> None:
-        """Record a monitor result, for `heard` and `changed`."""
+        """Record the result of an OCF `monitor` action, and wake the callers of `changed`."""
         ...
 
     async def changed(self, resource: str) -> None:

@@ -1,4 +1,4 @@
-"""The store: a small, strict view of etcd v3. `adapters.etcd` implements it.
+"""The interface to the store: the subset of etcd v3 that the cluster uses.
 
 Error tree:
 
@@ -19,7 +19,7 @@ PAGE_KEYS = 500
 
 
 class StoreError(Exception):
-    """Base of everything a store raises."""
+    """The base class of all errors that the store client raises."""
 
 
 class Unavailable(StoreError):
@@ -27,11 +27,11 @@ class Unavailable(StoreError):
 
 
 class NoLeader(Unavailable):
-    """The member that answered has no leader."""
+    """The etcd member that answered has no leader."""
 
 
 class Denied(StoreError):
-    """Certificate, role or authentication was refused."""
+    """The store rejected the client's certificate, role or login."""
 
 
 class Compacted(StoreError):
@@ -48,7 +48,7 @@ class Indeterminate(StoreError):
 
 @dataclass(frozen=True, slots=True)
 class KeyValue:
-    """One key as stored. `lease` is 0 if none is attached."""
+    """One etcd key with its value and revisions. `lease` is 0 if no lease is attached."""
 
     key: str
     value: bytes
@@ -67,7 +67,7 @@ class Unchanged:
 
 @dataclass(frozen=True, slots=True)
 class Put:
-    """Write one key."""
+    """A transaction operation that writes one key."""
 
     key: str
     value: bytes
@@ -76,7 +76,7 @@ class Put:
 
 @dataclass(frozen=True, slots=True)
 class Delete:
-    """Delete one key, or with `prefix` everything that starts with it."""
+    """A transaction operation that deletes one key, or with `prefix` all keys under it."""
 
     key: str
     prefix: bool = False
@@ -84,7 +84,7 @@ class Delete:
 
 @dataclass(frozen=True, slots=True)
 class Transaction:
-    """If all compares hold, all operations happen at one revision. Otherwise nothing happens.
+    """An etcd transaction: its operations are applied atomically if all its comparisons hold.
 
     `guard` names a key that the operations `Put` with a value that no other writer can produce,
     because it contains a nonce. With a guard the write is idempotent, and may be sent to several
@@ -131,7 +131,7 @@ class LeaseProof:
 
 @dataclass(frozen=True, slots=True)
 class WatchBatch:
-    """Changes in the order of their revisions. A deleted key is `(key, None)`.
+    """A batch of changes from an etcd watch, in revision order. A deleted key is `(key, None)`.
 
     An empty batch is a progress notification: everything up to `revision` is known. `listed` is set
     after a compaction, or if the watch lost its place: then the changes are the difference to the
@@ -170,8 +170,8 @@ class MemberHealth:
 
 QUOTA_BYTES = 2 * 1024**3
 """The size of a database file at which the store stops taking writes."""
-NO_SPACE = "its space is used up, so the store takes no writes"
-DAMAGED = "its data is damaged, so the store takes no writes"
+NO_SPACE = "the store's space is used up, so it accepts no writes"
+DAMAGED = "the store's data is damaged, so it accepts no writes"
 
 
 def way_out(alarm: str) -> str:
@@ -201,7 +201,7 @@ class Store(Protocol):
     async def list_unconfirmed(
         self, prefix: str, *, start: str = "", timeout_s: float = 5.0
     ) -> Listing:
-        """Read what one member has under a prefix, from `start` on, even without a quorum.
+        """Read the keys under a prefix, from `start` on, from one member, even without a quorum.
 
         The result may be stale. Use it only for display, never for a decision.
         """

@@ -11,7 +11,7 @@ class StoreFailover(Protocol):
     """
 
     def avoid(self, addresses: Collection[str]) -> None:
-        """Try the member at these addresses last, until it answers again."""
+        """Try the etcd member at these addresses last, until it answers again."""
 
     def leave(self, addresses: Collection[str]) -> None:
-        """Avoid the member at these addresses, and move its watches to another member."""
+        """Avoid the etcd member at these addresses, and move its watches to another member."""

@@ -1,4 +1,4 @@
-"""An instance of a resource that the cluster did not start, as the resource's type sees it."""
+"""Describes a stray instance: a running resource that the cluster did not start."""
 
 from dataclasses import dataclass
 

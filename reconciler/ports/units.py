@@ -93,7 +93,7 @@ class UnitView:
 
 
 class Obstacle(StrEnum):
-    """Why the cluster cannot manage a unit."""
+    """A reason why the cluster cannot manage a systemd unit."""
 
     NO_SYSTEMD = "no-systemd"
     MISSING = "missing"
@@ -107,7 +107,7 @@ class Obstacle(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class UnitObstacle:
-    """An obstacle, and the unit that it comes from.
+    """The reason why the cluster cannot manage a service, and the systemd unit that causes it.
 
     For AT_BOOT this is the unit itself, or another one that starts it. For ALIAS it is the unit's
     own name, for MISSING the most similar name of any unit, or "".
@@ -133,7 +133,7 @@ class Gap(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class UnitGap:
-    """A `Gap` in one unit. `other` is the program or unit that causes it."""
+    """Why the cluster cannot control all processes of a unit. `other` names what causes that."""
 
     code: Gap
     unit: str
@@ -168,10 +168,10 @@ class UnitReview:
 
 
 class Units(Protocol):
-    """The units of this server. A `unit` is a full name, such as "nginx.service"."""
+    """Controls this server's systemd units. A `unit` is a full name, such as "nginx.service"."""
 
     def claims(self) -> Mapping[str, UnitClaim]:
-        """Return the claims on units that were started here in this boot, by resource."""
+        """Return the records of the units that the cluster started in this boot, by resource."""
         ...
 
     async def obstacle(self, unit: str) -> UnitObstacle | None:
@@ -195,7 +195,7 @@ class Units(Protocol):
         ...
 
     async def track(self, resource: str, timeouts: UnitTimeouts) -> None:
-        """Update the claim of a running service with its current members and these timeouts."""
+        """Update the local record of a running service with its member units and these timeouts."""
         ...
 
     def is_absent(self, unit: str) -> bool:
@@ -213,7 +213,7 @@ class Units(Protocol):
         permit: Permit,
         timeouts: UnitTimeouts = OWN_TIMEOUTS,
     ) -> None:
-        """Claim the unit for a resource, start it, and return once it is active.
+        """Record that a resource manages the unit, start it, and return once it is active.
 
         The unit finds `variables` in its environment, and systemd does not restart it by itself.
         The permit is checked right before systemd is asked, and once more after it has answered.
@@ -229,9 +229,9 @@ class Units(Protocol):
         ...
 
     async def guard(self, resource: str, units: Sequence[str]) -> None:
-        """Register systemd units that a resource's script starts, without claiming them.
+        """Register the systemd units that a resource's script starts and stops by itself.
 
-        If the dead-man switch fires, it then keeps these units stopped.
+        If the dead-man timer expires, these units are stopped and kept from starting again.
         """
         ...
 
@@ -240,7 +240,7 @@ class Units(Protocol):
         ...
 
     async def disclaim(self, resource: str) -> None:
-        """Delete a resource's claim, after its unit was seen stopped."""
+        """Delete the record that a resource manages a unit, after the unit was seen stopped."""
         ...
 
     async def changed(self, unit: str) -> None:

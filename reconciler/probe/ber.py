@@ -4,14 +4,14 @@ BOOLEAN, INTEGER, TEXT, ENUMERATED, SEQUENCE = 0x01, 0x02, 0x04, 0x0A, 0x30
 
 
 def element(tag: int, *parts: bytes) -> bytes:
-    """Return one element whose content is these parts."""
+    """Encode one BER element from a tag and the parts of its content."""
     content = b"".join(parts)
     size = len(content)
     return bytes([tag]) + (bytes([size]) if size < 0x80 else b"\x84" + size.to_bytes(4)) + content
 
 
 def elements(data: bytes) -> list[tuple[int, bytes]]:
-    """Return (tag, content) of the elements that follow each other. Raises `ValueError`."""
+    """Decode consecutive BER elements into (tag, content) pairs. Raises `ValueError`."""
     found, at = [], 0
     while at < len(data):
         tag, size = data[at : at + 2]
@@ -20,7 +20,7 @@ def elements(data: bytes) -> list[tuple[int, bytes]]:
             end = at + (size & 0x7F)
             size, at = int.from_bytes(data[at:end]), end
         if at + size > len(data):
-            raise ValueError("an element is cut off")
+            raise ValueError("an ASN.1 element is truncated")
         found.append((tag, data[at : at + size]))
         at += size
     return found

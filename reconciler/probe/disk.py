@@ -74,7 +74,7 @@ def write(settings: Mapping[str, Any]) -> Answer:
         def compare(at: int, view: memoryview) -> int:
             count = os.preadv(descriptor, [view], at)
             if view[:count] != memoryview(buffer)[:count]:
-                raise OSError(errno.EIO, "what was read is not what was written")
+                raise OSError(errno.EIO, "the data read back differs from what was written")
             return count
 
         _each(size, len(found), compare, found)

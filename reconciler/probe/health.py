@@ -228,7 +228,7 @@ def _corrected_before(place: str, count: int) -> int:
 
 def _ecc(settings: Settings) -> Iterator[str]:
     if not (controllers := _controllers()):
-        raise OSError("no memory controller reports errors")
+        raise OSError("no memory controller provides error counters")
     for place in controllers:
         name = f"memory controller {os.path.basename(place)}"
         days = max(1.0, _number(f"{place}/seconds_since_reset") / _DAY_S)
@@ -249,7 +249,7 @@ def _thermal(settings: Settings) -> Iterator[str]:
         if _text(kind) == "critical":
             sensors[f"{os.path.dirname(kind)}/temp"] = _number(kind.removesuffix("type") + "temp")
     if not sensors:
-        raise OSError("no sensor has a critical temperature")
+        raise OSError("no sensor defines a critical temperature")
     for sensor, critical in sorted(sensors.items()):
         name = _sensor_name(sensor)
         if any(fnmatch.fnmatchcase(name, pattern) for pattern in settings["ignore_sensors"]):
@@ -298,7 +298,7 @@ def _time(_settings: Settings) -> Iterator[str]:
 
 def _failed_units(settings: Settings) -> Iterator[str]:
     if not os.path.isdir("/run/systemd/system"):
-        raise OSError("systemd does not run")
+        raise OSError("systemd is not running")
     command = ["systemctl", "list-units", "--state=failed", "--plain", "--no-legend", "--full"]
     said = subprocess.check_output(command, text=True, timeout=_SYSTEMD_S)
     for unit in (line.split()[0] for line in said.splitlines() if line.strip()):

@@ -23,7 +23,7 @@ class _Malformed(ValueError):
 
 
 class Reply(NamedTuple):
-    """The answer of a server. The names of `headers` are in lower case."""
+    """An HTTP response. The names of `headers` are in lower case."""
 
     status: int
     summary: str
@@ -159,7 +159,7 @@ async def _chunks(reader: asyncio.StreamReader) -> bytes:
         try:
             length = int(size, 16)
         except ValueError:
-            raise _Malformed(f"a chunk of size {size[:20]!r}") from None
+            raise _Malformed(f"invalid chunk size {size[:20]!r}") from None
         if length == 0:
             break
         body += await reader.readexactly(min(length, BODY_LIMIT))

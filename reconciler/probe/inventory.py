@@ -34,7 +34,7 @@ _ANY = {"0" * 8, "0" * 32}
 
 @dataclass(frozen=True)
 class _Found:
-    """The findings: missing items as (code, name), the paths checked, and the files found."""
+    """The result of a prerequisite check: missing items, checked paths and found files."""
 
     lacks: tuple[tuple[str, str], ...] = ()
     looked: tuple[str, ...] = ()
@@ -221,7 +221,7 @@ def _is_device(path: str) -> bool:
 
 
 def _file_system(name: str, path: str, directory: str) -> _Found:
-    """Look for this kind of file system in the kernel, and for its module."""
+    """Check whether the kernel supports this file system type, built in or as a module."""
     del path, directory
     if _holds("/proc/filesystems", f"\t{name}\n") or _is_installed(name):
         return _Found()
@@ -229,7 +229,7 @@ def _file_system(name: str, path: str, directory: str) -> _Found:
 
 
 def _kernel_module(name: str, path: str, directory: str) -> _Found:
-    """Look for a module that is loaded, or installed for the running kernel."""
+    """Check whether a kernel module is loaded, or installed for the running kernel."""
     del path, directory
     is_there = os.path.isdir(f"/sys/module/{name}") or _is_installed(name)
     return _Found(() if is_there else (("kernel-module", name),), _module_lists())

@@ -23,7 +23,7 @@ def examine(settings: Settings) -> Answer:
     name = settings["interface"]
     if not os.path.isdir(f"{INTERFACES}/{name}"):
         known = ", ".join(sorted(os.listdir(INTERFACES)))
-        return found(Result.DOWN, f"there is no interface {name}, only {known}")
+        return found(Result.DOWN, f"there is no interface {name}; the interfaces are {known}")
     if trouble := _trouble(name):
         return found(Result.DOWN, f"{name} {trouble}")
     members = _read(name, "bonding/slaves").split()
@@ -47,7 +47,7 @@ def examine(settings: Settings) -> Answer:
 def _trouble(name: str) -> str:
     carrier = _read(name, "carrier")
     if carrier != "1":
-        return "has no carrier" if carrier else "is switched off"
+        return "has no carrier" if carrier else "is administratively down"
     return "is dormant" if _read(name, "operstate") == "dormant" else ""
 
 

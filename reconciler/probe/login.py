@@ -53,7 +53,7 @@ def _account(*_identity: object) -> _Account:
 
 
 def guarded(check: Check) -> Check:
-    """Wrap `check`, which may raise `Finding`, as a probe that handles secrets and logins.
+    """Wrap `check` as a probe that reads and masks secrets, and backs off after a refused login.
 
     Time spent waiting in the queue does not count towards the probe's timeout.
 
@@ -98,7 +98,7 @@ async def _with_login(
             return answer
         if is_refused:
             return found(Result.DENIED, account.refusal)
-        return unknown("another monitor is trying the same login")
+        return unknown("another monitor is currently logging in with the same account")
     trying = account.first_try = None if account.is_proven else asyncio.Event()
     try:
         answer = await _answer(check, settings, timeout_s)

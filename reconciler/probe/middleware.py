@@ -49,7 +49,7 @@ def _of_states(states: list[tuple[str, str]], names: list[str]) -> Verdict:
     """Evaluate (name, state) pairs. The worst state among the given names counts."""
     known = sorted({name for name, _ in states})
     if missing := [name for name in names if name not in known]:
-        return Result.MISCONFIGURED, f"there is no {missing[0]}, only {', '.join(known)}"
+        return Result.MISCONFIGURED, f"{missing[0]} is not one of the components {', '.join(known)}"
     verdicts = [
         (_STATES.get(state.lower(), Result.ERROR), f"{name} is {state}")
         for name, state in states
@@ -74,7 +74,7 @@ def _tuxedo(output: str, names: list[str]) -> Verdict | None:
             continue
         if any("RESTARTING" in row for row in gone):
             return Result.STARTING, f"server {name} is restarting"
-        return Result.DOWN, f"server {name} does not run"
+        return Result.DOWN, f"server {name} is not running"
     return Result.OK, f"running: {', '.join(names)}"
 
 
@@ -105,7 +105,7 @@ def _webotx(output: str, names: list[str]) -> Verdict | None:
 def _oracle_as(output: str, names: list[str]) -> Verdict | None:
     """Read the table of `opmnctl status`: component, process type, pid, status."""
     if re.search(r"opmn is not running|unable to connect to opmn", output, re.IGNORECASE):
-        return Result.DOWN, "OPMN does not run"
+        return Result.DOWN, "OPMN is not running"
     rows = ([cell.strip() for cell in line.split("|")] for line in output.splitlines())
     table = [row for row in rows if len(row) >= 4 and row[3] != "status"]
     states = [(name, row[3]) for row in table for name in dict.fromkeys(row[:2])]

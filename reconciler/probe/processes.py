@@ -47,9 +47,9 @@ async def by_name(settings: Mapping[str, Any], _timeout_s: float) -> Answer:
     count, output = f"{name}: {len(pids)} running", " ".join(map(str, pids[:20]))
     if len(pids) < minimum:
         halted = f", {len(stopped)} stopped by a signal" if stopped else ""
-        return found(Result.DOWN, f"{count}{halted}, {minimum} wanted", output)
+        return found(Result.DOWN, f"{count}{halted}, but the minimum is {minimum}", output)
     if settings.get("maximum") and len(pids) > settings["maximum"]:
-        return found(Result.DEGRADED, f"{count}, at most {settings['maximum']} wanted", output)
+        return found(Result.DEGRADED, f"{count}, but the maximum is {settings['maximum']}", output)
     return found(Result.OK, count, output)
 
 
@@ -78,7 +78,7 @@ async def until_exit(settings: Mapping[str, Any], _timeout_s: float) -> Answer:
                 return good()
             opened.callback(os.close, handle)
             if handle > _LAST_DESCRIPTOR:
-                return unknown("too many processes are watched")
+                return unknown("the limit of processes that can be watched for an exit is reached")
             loop.add_reader(handle, ended.set)
             opened.callback(loop.remove_reader, handle)
         await ended.wait()

@@ -12,7 +12,7 @@ Settings = Mapping[str, Any]
 
 
 class Result(StrEnum):
-    """What a probe found. `docs/guides/monitors.md` explains each."""
+    """The result code of a probe. `docs/guides/monitors.md` explains each code."""
 
     OK = "ok"
     DOWN = "down"
@@ -35,7 +35,7 @@ class Result(StrEnum):
 
 
 def found(result: Result, reason: str, output: str = "") -> Answer:
-    """Return the probe's response for a result code."""
+    """Build the message in which a probe reports a result code and its reason to the agent."""
     healthy = None if result is Result.MISCONFIGURED else result is Result.OK
     return {**bad(reason, output), "healthy": healthy, "result": result.value}
 

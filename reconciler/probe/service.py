@@ -124,7 +124,7 @@ async def run(name: str, settings: Mapping[str, Any], timeout_s: float) -> Answe
     """Run one probe. Never raises."""
     probe = PROBES.get(name)
     if probe is None:
-        return unknown(f"there is no probe {name!r}")
+        return unknown(f"there is no probe named {name!r}")
     try:
         # `guarded` starts the timeout itself, once the probe leaves the queue.
         async with asyncio.timeout(None if name in _OF_SERVICES else timeout_s):

@@ -49,7 +49,7 @@ def server_name(settings: Settings) -> str:
 
 
 def failure(settings: Settings, error: ssl.SSLError) -> Finding:
-    """Return the `Finding` that describes a failed TLS handshake.
+    """Return the probe error (`Finding`) that describes a failed TLS handshake.
 
     A server that just disconnects is not counted as a TLS problem.
     """

@@ -1,4 +1,4 @@
-"""Limits how many probes ask one service at once, so that they do not overload it themselves."""
+"""Limits the number of concurrent probes of one service, so that they do not overload it."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -36,7 +36,7 @@ class _Queue:
         self._running: dict[asyncio.Future[None], asyncio.TimerHandle] = {}
 
     def join(self, monitor: _Monitor) -> asyncio.Future[None]:
-        """Return a future that is done when the monitor's turn has come."""
+        """Queue a monitor's probe, and return a future that completes when the probe may run."""
         turn = asyncio.get_running_loop().create_future()
         self._waiting[turn] = monitor.rank()
         self._admit()

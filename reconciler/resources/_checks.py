@@ -33,7 +33,7 @@ OwnPath = Annotated[Line, AfterValidator(_own_path)]
 
 
 def lacking(sentence: object) -> StartCheck:
-    """Return a check result that reports one missing prerequisite, with no specific code."""
+    """Return a readiness check result that reports one missing prerequisite, in free text."""
     return StartCheck((Lack(code=LackCode.OTHER, name=str(sentence)),))
 
 
@@ -69,4 +69,4 @@ def require_unique(names: Iterable[str], what: str) -> None:
 def refuse_newer(running: int | None, epoch: int) -> None:
     """Raise `ResourceError` if the resource already runs at an epoch later than `epoch`."""
     if running is not None and running > epoch:
-        raise ResourceError(f"it runs at the newer epoch {running} already", retry=False)
+        raise ResourceError(f"the resource already runs at the newer epoch {running}", retry=False)

@@ -1,4 +1,4 @@
-"""Base class of resource types that count as running while they hold a claim.
+"""Base class of resource types that count as running while their local record (claim) exists.
 
 A claim is a local record of what a resource uses on this server (see `ports.claims`).
 """
@@ -22,7 +22,7 @@ class Claimed(ResourceType):
         if claim is None:
             return Observation(ResourceState.INACTIVE)
         if not claim.started:
-            return Observation(ResourceState.PARTIAL, "its start is not complete", claim.epoch)
+            return Observation(ResourceState.PARTIAL, "the start is not complete", claim.epoch)
         return Observation(ResourceState.ACTIVE, claim.problem, claim.epoch)
 
     async def changed(self, place: Place) -> None:

@@ -188,7 +188,7 @@ class Daemon(ResourceType):
 
     async def health(self, site: Site, name: str, timeout_s: float) -> Sample:
         state = (await site.host.runners.observe(name)).state
-        found = Sample(False, f"{self.programs[0]} does not run")
+        found = Sample(False, f"{self.programs[0]} is not running")
         if state is RunnerState.RUNNING:
             # The monitor's timeout must expire first: it counts as a failure, while a tool's
             # timeout gives the result unknown.
@@ -206,7 +206,7 @@ class Daemon(ResourceType):
         return ""
 
     async def _require_place(self, place: Place) -> None:
-        """Refuse to start if another program or machine would answer in place of the daemon."""
+        """Refuse to start if a listen address is not on this server, or its port is in use."""
         held = {one.address for one in await place.host.network.addresses()}
         if missing := [address for address in self.listen if address not in held]:
             raise ResourceError(
@@ -215,7 +215,7 @@ class Daemon(ResourceType):
             )
         if taken := (await place.look_for(*self._ports())).lacks:
             text = f"another program listens on {taken[0].name}"
-            raise ResourceError(f"{text}: is it the system's {self.programs[0]}?", retry=False)
+            raise ResourceError(f"{text}, possibly the system's {self.programs[0]}", retry=False)
 
     async def _until_it_listens(self, place: Place) -> None:
         while not await place.host.network.accepts(self.listen[0], self.port, timeout_s=1.0):
@@ -226,7 +226,7 @@ class Daemon(ResourceType):
             await place.clock.sleep(CONNECT_EVERY_S)
 
     async def _remembered(self, place: Place) -> dict[str, str]:
-        """Return the entries that specs added to the daemon's state, excluding manual additions."""
+        """Return the names, such as users or printers, that the cluster added to the daemon."""
         text = await place.host.daemons.read(f"{self.state_directory}/clusterctl.json")
         try:
             return dict(json.loads(text or "{}"))

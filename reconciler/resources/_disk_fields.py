@@ -144,7 +144,7 @@ class MirroredDisk(MountedDisk):
     )
     file_system: FileSystemKind = resource_field("File system type.", default="ext4")
     format_consent: Annotated[str, Field(min_length=1, max_length=100)] | None = live_field(
-        "Any word. It permits creating file systems where the disk is blank, and may also be set "
+        "Any word here permits creating file systems where the disk is blank, and may also be set "
         "after a start has failed. Each word is valid for one start; a volume that is added later "
         "needs a new word.",
         default=None,
@@ -237,7 +237,7 @@ class MirroredDisk(MountedDisk):
         return FileSystem(kind, options, check, check_timeout_s=limit, mount_timeout_s=limit)
 
     def mount_uses(self) -> tuple[Use, ...]:
-        """Return each mount point as a `Use`, for the resource type's `uses` method."""
+        """Return the mount points that this resource occupies, for detecting conflicts."""
         if self.mount_point is not None:
             return (Use("mountPoint", self.mount_point),)
         return tuple(

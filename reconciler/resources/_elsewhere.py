@@ -20,7 +20,7 @@ async def see_it_nowhere_else(place: Place, *, also_later: bool = False) -> None
             break
         await place.clock.sleep(POLL_INTERVAL_S)
     if found.unknown:
-        text = f"{' and '.join(found.unknown)} did not report in time whether it runs there"
+        text = f"{' and '.join(found.unknown)} did not report the resource's state in time"
         raise ResourceError(text)
     runs = found.runs
     if also_later and found.strays:
@@ -29,6 +29,6 @@ async def see_it_nowhere_else(place: Place, *, also_later: bool = False) -> None
         runs = tuple(server for server in found.strays if server != last)
     if runs:
         there = " and ".join(runs)
-        text = f"it runs on {there} already, and the cluster did not start it there: stop it "
-        text += f"there, or clusterctl move {place.group} --to {runs[0]}"
+        text = f"the resource already runs on {there}, where the cluster did not start it: "
+        text += f"stop it there, or run clusterctl move {place.group} --to {runs[0]}"
         raise ResourceError(text, retry=False)

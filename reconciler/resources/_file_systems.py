@@ -66,7 +66,7 @@ class DiskVolume:
 
 @dataclass(frozen=True, slots=True)
 class FileSystems:
-    """All volumes of one disk.
+    """The volumes of one mirrored disk, with the methods to mount and unmount them.
 
     `consent` is the `formatConsent` that permits creating file systems on blank volumes. `limit_s`
     is the timeout for one unmount.
@@ -112,7 +112,7 @@ class FileSystems:
         """Describe which volumes are not mounted, or return ""."""
         lost = [one for one in self.volumes if one.directory not in mounted]
         if lost and not lost[0].extent.name:
-            return "it is not mounted"
+            return "the disk is not mounted"
         names = ", ".join(one.extent.name for one in lost)
         return f"not mounted: {names}" if names else ""
 
@@ -125,8 +125,8 @@ class FileSystems:
         """
         last = self.volumes[-1]
         if last.extent.name and last.extent.offset >= size:
-            text = f"volume {last.extent.name} begins at byte {last.extent.offset}, the mirror has"
-            raise ResourceError(f"{text} {size}")
+            text = f"volume {last.extent.name} begins at byte {last.extent.offset}"
+            raise ResourceError(f"{text}, but the mirror has only {size} bytes")
         await self.refuse_strangers(place)
         making = _Making(place, permit, self, plan, disk, size)
         fresh: list[PurePosixPath] = []

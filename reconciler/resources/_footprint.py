@@ -30,7 +30,7 @@ _STARTS = ("start", "restart", "run")
 _STOPS = ("stop", "rm", "shutdown", "destroy")
 
 _KERNEL = (
-    "the kernel serves its clients, and neither a freeze nor the dead-man can stop that; serve "
+    "the kernel serves its clients, which a freeze or the dead-man timer cannot stop; serve "
     "them only through a floating-ip of the group, and keep fencing on"
 )
 _SYSTEMD = (
@@ -138,7 +138,7 @@ def _targets(
 
 
 def _named(command: Sequence[str], verbs: tuple[str, ...]) -> Iterator[tuple[str, str]]:
-    """Yield (program, name) for each object to which the command applies one of these verbs."""
+    """Yield (program, name) for each unit, container or domain that a command starts or stops."""
     called, words = command[0].rpartition("/")[2], list(command[1:])
     program = "systemctl" if called == "service" else called
     words = words[1::-1] if called == "service" else words

@@ -77,7 +77,7 @@ async def _ask(place: Place, name: str, view: EngineView, size: int, progress: P
     # beyond the end of the mirror.
     if view.details.get("room") and not view.details.get("checks_growth"):
         raise HostError(
-            "its mirror engine was started before the upgrade, and would not check that the added "
+            "the mirror engine was started before the upgrade, and would not check that the added "
             "space is blank; "
             f"next: drain and reboot {place.server}"
         )
@@ -118,7 +118,7 @@ class Growing:
         self._progress = Progress(self.place, _ADDED)
 
     async def keep(self) -> None:
-        """Check periodically whether the disk must grow. Never returns."""
+        """Check periodically whether the mirrored disk must be enlarged. Never returns."""
         told, since = "", self.place.clock.now()
         while True:
             pause, now = POLL_INTERVAL_S, self.place.clock.now()
@@ -190,14 +190,14 @@ class Growing:
     async def _view(self) -> EngineView:
         view = await self.place.host.mirrors.view(self.place.name)
         if view is None:
-            raise HostError("its mirror engine has exited")
+            raise HostError("the mirror engine has exited")
         return view
 
     def _may_grow(self, view: EngineView, wanted: MirrorPlan) -> None:
         theirs = int(view.details.get("peer_size", 0))
         if view.details.get("connected") and theirs < wanted.size:
             raise _Waits(
-                f"{wanted.peer} has {format_size(theirs)} so far, and must first grow to "
+                f"the disk on {wanted.peer} has {format_size(theirs)}, and must first grow to "
                 f"{format_size(wanted.size)}"
             )
 

@@ -19,6 +19,7 @@ from reconciler.ports.driver import Observation, Permit, ResourceError, Resource
 from reconciler.ports.host import HostError
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.strays import Stray
+from reconciler.resources._checks import refuse_newer
 from reconciler.resources._elsewhere import see_it_nowhere_else
 from reconciler.resources._hardware import (
     END_SHARE,
@@ -50,11 +51,11 @@ A migration may also remove the domain's definition.
 _STATES = {
     DomainState.RUNNING: (ResourceState.ACTIVE, ""),
     DomainState.BUSY: (ResourceState.ACTIVE, ""),
-    DomainState.OFF: (ResourceState.PARTIAL, "it was shut down from inside or by hand"),
-    DomainState.PAUSED: (ResourceState.PARTIAL, "the machine is paused"),
-    DomainState.ASLEEP: (ResourceState.PARTIAL, "its guest is suspended"),
-    DomainState.IO_ERROR: (ResourceState.PARTIAL, "it is paused: an image could not be written"),
-    DomainState.CRASHED: (ResourceState.FAILED, "its QEMU or its guest has crashed"),
+    DomainState.OFF: (ResourceState.PARTIAL, "the guest shut down, or was stopped manually"),
+    DomainState.PAUSED: (ResourceState.PARTIAL, "the virtual machine is paused"),
+    DomainState.ASLEEP: (ResourceState.PARTIAL, "the virtual machine's guest is suspended"),
+    DomainState.IO_ERROR: (ResourceState.PARTIAL, "the guest is paused after a disk write error"),
+    DomainState.CRASHED: (ResourceState.FAILED, "QEMU or the guest has crashed"),
 }
 
 
@@ -84,17 +85,17 @@ class LibvirtMachine:
 
     async def _judge(self, claim: DomainClaim) -> tuple[ResourceState, str]:
         if claim.domain != self.domain or not claim.started:
-            return ResourceState.PARTIAL, "its start is still in progress"
+            return ResourceState.PARTIAL, "the resource is still starting"
         try:
             state = (await self._domains.look(self.domain)).state
         except HostError as error:
             if self._domains.pid(self.domain) is None:
-                return ResourceState.FAILED, f"its QEMU has ended; {error}"
-            return ResourceState.UNKNOWN, f"its QEMU is still running; {error}"
+                return ResourceState.FAILED, f"QEMU has exited; {error}"
+            return ResourceState.UNKNOWN, f"QEMU is still running; {error}"
         if state in _LEFT:
             # Any other state would trigger a repair, which would start a second guest on the same
             # disks.
-            text = "somebody has migrated it away: migrate it back, or let its group follow with "
+            text = "the virtual machine was migrated away manually: migrate it back, or run "
             return ResourceState.UNKNOWN, f"{text}clusterctl move {self.place.group} --to SERVER"
         return _STATES[state]
 
@@ -130,7 +131,7 @@ class LibvirtMachine:
         if found is None:
             text = f"libvirt has no domain {name} on {self.place.server}: virsh define FILE"
         elif found.autostart:
-            text = f"domain {name} starts at boot, also without the cluster: "
+            text = f"domain {name} starts at boot, outside cluster control: "
             text += f"virsh autostart --disable {name}"
         elif found.needs_kvm and self.place.host.virtual_machines.accelerator() != "kvm":
             text = NO_KVM
@@ -149,8 +150,7 @@ class LibvirtMachine:
 
     async def activate(self, permit: Permit) -> None:
         domains, claim = self._domains, self._claim()
-        if claim is not None and claim.epoch > permit.epoch:
-            raise ResourceError(f"it runs at the newer epoch {claim.epoch} already", retry=False)
+        refuse_newer(claim.epoch if claim is not None else None, permit.epoch)
         if claim is not None and claim.domain != self.domain:
             await self.deactivate(permit.epoch)
         started = DomainClaim(self.domain, permit.epoch, started=True)
@@ -229,10 +229,10 @@ class LibvirtMachine:
                 await self._domains.migrate(
                     self.domain,
                     plan.route(self.place, to),
-                    lambda percent: tell(f"{percent} % of its memory is copied to {to}"),
+                    lambda percent: tell(f"{percent} % of the guest's memory is copied to {to}"),
                 )
         except TimeoutError:
-            raise HostError(f"the copy took longer than {plan.timeout:g} s") from None
+            raise HostError(f"the live migration took longer than {plan.timeout:g} s") from None
         await self._domains.end(self.domain, 0.0)
         self._domains.disclaim(self.place.name)
         return True
@@ -306,4 +306,4 @@ class LibvirtMachine:
         )
 
     async def unfollow(self) -> None:
-        """Do nothing, because this type runs nothing on a standby server that needs stopping."""
+        """Do nothing, because a libvirt domain has no helper process on a standby server."""

@@ -164,7 +164,7 @@ async def send(place: Place, plan: Migration, to: str, tell: Callable[[str], Non
             await machines.ask(name, "migrate_cancel")
             await machines.unload_certificates(name)
         if isinstance(error, TimeoutError):
-            raise HostError(f"the copy took longer than {plan.timeout:g} s") from None
+            raise HostError(f"the live migration took longer than {plan.timeout:g} s") from None
         raise
 
 
@@ -202,7 +202,7 @@ async def _until_copied(
         found = await _progress(place)
         status, memory = found.get("status"), found.get("ram", {})
         if total := int(memory.get("total", 0)):
-            tell(f"{100 - 100 * int(memory['remaining']) // total} % of its memory is")
+            tell(f"{100 - 100 * int(memory['remaining']) // total} % of the guest's memory is")
         if status == "active" and memory.get("dirty-sync-count", 0) > LOW_DOWNTIME_PASSES:
             allowed = {"downtime-limit": round(plan.downtime * 1000)}
             await place.host.virtual_machines.ask(place.name, "migrate-set-parameters", allowed)
@@ -215,7 +215,7 @@ async def _until_copied(
             return
         if status in NOT_BEGUN:
             why = (await _progress(place)).get("error-desc", "no reason was given")
-            raise HostError(f"the copy failed: {why}")
+            raise HostError(f"the live migration failed: {why}")
 
 
 async def _progress(place: Place) -> Mapping[str, Any]:

@@ -124,13 +124,13 @@ class ServingSide:
             if not mounted:
                 return Observation(ResourceState.INACTIVE)
             return Observation(
-                ResourceState.FAILED, "its mirror engine died while the file system was mounted"
+                ResourceState.FAILED, "the mirror engine died while the file system was mounted"
             )
         if view.over:
             return Observation(ResourceState.FAILED, view.over, view.epoch)
         if missing := self.systems.missing(mounted):
             return Observation(ResourceState.PARTIAL, missing, view.epoch)
-        reason = "writes wait until the store answers" if view.suspended else ""
+        reason = "writes are blocked until the store answers" if view.suspended else ""
         details = {
             "device": ", ".join(mounted.values()),
             "stage": str(view.details.get("stage", "")),
@@ -152,7 +152,7 @@ class ServingSide:
             view = await place.host.mirrors.view(place.name)
         if view is not None and view.serves and view.epoch > permit.epoch:
             raise ResourceError(
-                f"it is primary at the newer epoch {view.epoch} already", retry=False
+                f"the mirror is already primary at the newer epoch {view.epoch}", retry=False
             )
         if view is None or not view.serves or view.over or view.epoch != permit.epoch:
             await self.deactivate(place, permit.epoch)
@@ -185,7 +185,7 @@ class ServingSide:
         current = await self._record(place)
         view = await mirrors.view(place.name)
         if view is None:
-            raise HostError("its engine does not run")
+            raise HostError("the mirror engine is not running")
         refusal = promotion.why_not(current, side, view.header, view.boot, permit.epoch)
         refusal = refusal or self._misfit(view, self.plan(place))
         if refusal is not None:
@@ -219,7 +219,7 @@ class ServingSide:
     def _misfit(self, view: EngineView, plan: MirrorPlan) -> str | None:
         """Describe how the mirror engine's disk differs from the spec, or return None."""
         if view.disk not in (None, plan.data):
-            return f"its engine uses {view.disk}, not {plan.data}"
+            return f"the mirror engine uses {view.disk}, not {plan.data}"
         starts = {volume.extent.offset: volume.extent.name for volume in self.systems.volumes}
         for offset, size in view.file_systems:
             # Free space inside a file system looks blank, and would be formatted.
@@ -232,7 +232,7 @@ class ServingSide:
         return None
 
     async def _note_new(self, place: Place, permit: Permit) -> None:
-        """Record a new disk before its very first start.
+        """Create the store record of a new disk before its very first start.
 
         This allows `formatConsent` to be set later, as long as the disk is blank.
         """
@@ -250,7 +250,7 @@ class ServingSide:
             except RecordUnavailable as error:
                 reason = str(error)
                 await place.clock.sleep(RETRY_S)
-        raise HostError(f"cannot read from the store which side is current: {reason}")
+        raise HostError(f"cannot read from the store which mirror side is up to date: {reason}")
 
     async def _commit(self, place: Place, epoch: int, change: promotion.Change) -> None:
         for _ in range(RECORD_TRIES):
@@ -263,7 +263,7 @@ class ServingSide:
                 await place.clock.sleep(RETRY_S)
             else:
                 return
-        raise HostError(f"cannot record in the store which side is current: {reason}")
+        raise HostError(f"cannot record in the store which mirror side is up to date: {reason}")
 
     async def _mount(self, place: Place, permit: Permit) -> None:
         view = await Growing(place, permit, self.plan, self.systems).begin()
@@ -295,7 +295,7 @@ class ServingSide:
                     await systems.unmount(place, view.path, 0.0)
                 else:
                     # The waiting writes were never acknowledged.
-                    await mirrors.abort(place.name, "it is stopped")
+                    await mirrors.abort(place.name, "the disk is stopped")
                     await systems.tear_off(place)
                     if view.path.startswith("/dev/"):  # DRBD stays primary while it is open
                         await systems.release(place, view.path, 0.0)

@@ -8,18 +8,18 @@ from reconciler.ports.resource_agents import Heard
 SUCCESS, NOT_IMPLEMENTED, WRONG_EVERYWHERE = 0, 3, 6
 _RUNS = (SUCCESS, 8, 190)
 _MEANINGS = {
-    0: "it runs",
+    0: "the resource is running",
     1: "error",
     2: "not possible with these parameters on this server",
     3: "not implemented by the agent",
     4: "not permitted on this server",
-    5: "something that it needs is missing on this server",
-    6: "wrong parameters, on every server",
-    7: "it does not run",
-    8: "it runs as primary",
-    9: "it has failed as primary",
-    190: "it runs, but may fail soon",
-    191: "it runs as primary, but may fail soon",
+    5: "a required component is not installed on this server",
+    6: "the parameters are invalid on every server",
+    7: "the resource is not running",
+    8: "the resource runs as primary",
+    9: "the resource has failed as primary",
+    190: "the resource runs, but may fail soon",
+    191: "the resource runs as primary, but may fail soon",
 }
 _REFUSALS = (2, 3, 4, 5, 6)
 _EXIT_REASON = "ocf-exit-reason:"
@@ -41,7 +41,7 @@ def is_refusal(code: int | None) -> bool:
 def explained(code: int | None, output: str) -> str:
     """Return the exit code with its meaning, and what the agent gave as the reason."""
     if code is None:
-        return "the agent gave no answer"
+        return "the OCF agent returned no exit code"
     meaning = f" ({_MEANINGS[code]})" if code in _MEANINGS else ""
     reason = reason_in(output)
     return f"exit code {code}{meaning}{': ' if reason else ''}{reason}"
@@ -69,7 +69,7 @@ def heard_of(said: Sample, epoch: int, before: Heard | None) -> Heard:
     if before is not None and before.epoch != epoch:
         before = None
     if said.healthy is None:
-        return before or Heard(epoch, True, f"its monitor could not run: {said.reason}")
+        return before or Heard(epoch, True, f"the OCF monitor action could not run: {said.reason}")
     if said.exit_code is None:
         overdue = (before.overdue if before is not None else 0) + 1
         return Heard(epoch, overdue < _MAX_OVERDUE, f"its monitor: {said.reason}", overdue)

@@ -14,7 +14,7 @@ from specs.scalars import ByteSize
 
 
 class Program(ResourceType):
-    """Where and how a program is executed."""
+    """The spec fields for a program's working directory, environment and log size."""
 
     cwd: Directory = resource_field(
         "Working directory of the program.", default="/", example="/srv"
@@ -53,6 +53,6 @@ def last_words(place: Place) -> str:
 
 
 def last_line(output: str) -> str:
-    """Return the last line of the output, to append to a reason, or ""."""
+    """Return the last line of a program's output as a suffix for an error message, or ""."""
     lines = output.strip().splitlines()
     return f"; its last words: {lines[-1][:200]}" if lines else ""

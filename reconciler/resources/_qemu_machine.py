@@ -1,4 +1,4 @@
-"""Controls a `virtual-machine` whose QEMU the cluster starts itself, under a runner."""
+"""Controls a `virtual-machine` whose QEMU the cluster starts and supervises without libvirt."""
 
 import asyncio
 import signal
@@ -17,6 +17,7 @@ from reconciler.ports.driver import (
 )
 from reconciler.ports.host import HostError, RunnerState, RunnerView, StopPlan, Workload
 from reconciler.ports.inventory import Need, StartCheck
+from reconciler.resources._checks import refuse_newer
 from reconciler.resources._hardware import (
     END_SHARE,
     GRACE_SHARE,
@@ -75,8 +76,7 @@ class QemuMachine:
 
     async def activate(self, permit: Permit) -> None:
         view = await self._runners.observe(self._name)
-        if view.epoch is not None and view.epoch > permit.epoch:
-            raise ResourceError(f"it runs at the newer epoch {view.epoch} already", retry=False)
+        refuse_newer(view.epoch, permit.epoch)
         if view.state is RunnerState.RUNNING and view.epoch == permit.epoch:
             if self.place.circumstances().migrated:
                 await self._resume(permit)
@@ -171,7 +171,7 @@ class QemuMachine:
             raise
 
     async def _forget(self) -> None:
-        """On a standby server, remove a QEMU that has exited or waits for a migration in vain."""
+        """On a standby server, clean up a QEMU that has exited or whose migration was abandoned."""
         view = await self._runners.observe(self._name)
         if view.epoch is None:
             return
@@ -267,17 +267,17 @@ def _judge(view: RunnerView) -> tuple[ResourceState, str]:
         case RunnerState.ABSENT:
             return ResourceState.INACTIVE, ""
         case RunnerState.STOPPING:
-            return ResourceState.PARTIAL, "it is being stopped"
+            return ResourceState.PARTIAL, "the resource is being stopped"
         case RunnerState.EXITED if view.exit_code == 0:
-            return ResourceState.PARTIAL, "it was shut down from inside or by hand"
+            return ResourceState.PARTIAL, "the guest shut down, or was stopped manually"
         case RunnerState.EXITED:
             return ResourceState.FAILED, f"QEMU {ended(view.exit_code)}"
         case _ if view.left is None:
             return (
                 ResourceState.UNKNOWN,
-                "its runner died, and its remaining processes cannot be listed",
+                "the supervisor died, and the remaining processes cannot be listed",
             )
         case _ if view.left:
-            return ResourceState.PARTIAL, f"its runner died, {view.left} processes are left"
+            return ResourceState.PARTIAL, f"the supervisor died; {view.left} processes remain"
         case _:
-            return ResourceState.FAILED, "its runner died, and QEMU with it"
+            return ResourceState.FAILED, "the supervisor died, and QEMU with it"

@@ -49,7 +49,7 @@ class SharedAccess:
         if view.uses:
             raise ResourceError(f"{self.disk}: {'; '.join(view.uses)}", retry=False)
         if view.taken and not ours:
-            raise ResourceError(f"{self.disk} is in use on this server by somebody else")
+            raise ResourceError(f"{self.disk} is in use on this server outside cluster control")
         return view
 
     def claim(self, place: Place, epoch: int, directory: str) -> Claim:
@@ -72,7 +72,7 @@ class SharedAccess:
             # changes later.
             if reserved and reserved != view.node:
                 raise HostError(
-                    f"{self.disk} was {reserved} a moment ago, but now points to {view.node}"
+                    f"{self.disk} pointed to {reserved} a moment ago, but now points to {view.node}"
                 )
             claim = disks.claims().get(place.name)
             if claim is not None:

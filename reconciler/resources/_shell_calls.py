@@ -92,7 +92,7 @@ class Calls:
 
 @dataclass(slots=True)
 class _Shell:
-    """The state of one shell process."""
+    """The simulated state of one shell process while a script is analysed."""
 
     variables: dict[str, str]
     directory: str

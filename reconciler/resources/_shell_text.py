@@ -25,7 +25,7 @@ _PLAIN = re.compile(r"[A-Za-z0-9_./+-]+")
 
 
 def programs_of(text: str) -> tuple[str, ...] | None:
-    """Return every program that the script can call, or None if its text does not reveal that."""
+    """Return every program that a shell script can call, or None if that cannot be determined."""
     first, _, body = text.partition("\n")
     if first.startswith("#!") and not any(word in first for word in _SHELLS):
         return None

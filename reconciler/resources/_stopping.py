@@ -17,7 +17,7 @@ KILL_S = 10.0
 
 
 def report_kill(place: Place) -> None:
-    reason = "its processes were still running after its stop; see stopTimeout"
+    reason = "processes were still running after the resource was stopped; see stopTimeout"
     place.events.emit("resource_killed", group=place.group, resource=place.name, reason=reason)
 
 

@@ -54,7 +54,7 @@ async def find_footprint(place: Place, footprint: Footprint) -> Stray | None:
             return Stray(f"active: {', '.join(parts)}", certain=False, named=True)
     if found := await place.host.processes.remaining(place.name, footprint):
         return Stray(
-            f"its container or guest runs as process {found[0].pid}", certain=False, named=True
+            f"a container or guest runs as process {found[0].pid}", certain=False, named=True
         )
     return None
 
@@ -89,7 +89,7 @@ def stray_of(found: Sequence[FoundProcess], *, certain: bool = True) -> Stray | 
 
 
 def undetected(why: str, alternative: str) -> StartCheck:
-    """Warn that standbys cannot detect a stray instance of this resource."""
+    """Return the warning that an instance started by hand on a standby would go undetected."""
     text = f"an instance started by hand on a standby is not detected, because {why}; {alternative}"
     return StartCheck(
         warnings=(ReadinessWarning(code="not-covered", text=text, needs_action=False),)

@@ -50,7 +50,7 @@ The store keeps old revisions, so a constantly changing file could fill it.
 
 def archive_of(place: Place) -> ConfigArchive:
     if place.archive is None:
-        raise HostError("there is no store for the files")
+        raise HostError("the files cannot be synchronised without a store")
     return place.archive(place.name)
 
 
@@ -70,8 +70,8 @@ def paths_in(*manifests: Manifest) -> frozenset[str]:
 
 def conflict_warnings(conflicts: Conflicts) -> list[str]:
     return [
-        f"the local version of {first_of(paths)} was replaced; take what is needed from "
-        f"{directory}, then remove that directory"
+        f"the local version of {first_of(paths)} was replaced; a copy is saved in "
+        f"{directory}, which you can remove when it is not needed"
         for directory, paths in conflicts.paths.items()
     ]
 

@@ -64,18 +64,18 @@ def refusal(unit: str, found: UnitObstacle, server: str) -> str:
         case Obstacle.BROKEN:
             return f"systemd cannot read {unit}: systemd-analyze verify {unit}"
         case Obstacle.ALIAS:
-            return f"{unit} is another name of {other}: write unit: {other}"
+            return f"{unit} is an alias of {other}: write unit: {other}"
         case Obstacle.SYSV:
             text = f"{unit} is a SysV script, and systemd cannot tell whether it runs"
             return f"{text}; see clusterctl explain resource/script"
         case Obstacle.AT_BOOT if other == unit and unit.startswith("postgresql@"):
             # Debian's generator enables the unit again at reloads, unless start.conf forbids it.
-            text = f"{unit} starts at boot, also without the cluster"
+            text = f"{unit} starts at boot, outside cluster control"
             return f"{text}: write manual into its start.conf, then run systemctl disable {unit}"
         case Obstacle.AT_BOOT if other == unit:
-            return f"{unit} starts at boot, also without the cluster: systemctl disable {unit}"
+            return f"{unit} starts at boot, outside cluster control: systemctl disable {unit}"
         case Obstacle.AT_BOOT:
-            text = f"{unit} is started by {other}, also without the cluster"
+            text = f"{unit} is started by {other}, outside cluster control"
             return f"{text}: systemctl disable --now {other}"
         case Obstacle.ENDS:
             text = f"{unit} exits when its work is done (Type=oneshot), so it cannot be monitored"

@@ -14,7 +14,7 @@ from reconciler.resources._shell_calls import Call, assignments, is_below
 from reconciler.resources._unit_advice import gap_warning, named_container
 from reconciler.resources._wrappers import Launch
 
-_UNREAD = "an environment file was not read"
+_UNREAD = "an EnvironmentFile of the unit could not be read"
 
 
 async def footprint_of(place: Place, review: UnitReview) -> Footprint:
@@ -39,7 +39,7 @@ def spelled_out(review: UnitReview) -> Footprint:
 
 
 def spelled_in(review: UnitReview, footprint: Footprint) -> Footprint:
-    """Return the containers of `footprint` that the unit files name literally.
+    """Return those containers of a service that its systemd unit files name literally.
 
     Only these may be stopped as stray instances while their unit is not running.
     """

@@ -52,7 +52,7 @@ class Launch:
         return self.visible(found | (direct or Footprint()))
 
     def visible(self, found: Footprint) -> Footprint:
-        """Return `found` without the containers that the cluster agent cannot identify by name.
+        """Remove the containers that the cluster agent cannot identify by name from `found`.
 
         In the container engine that the agent uses, the same name may mean a different container.
         """

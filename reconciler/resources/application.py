@@ -16,6 +16,7 @@ from reconciler.ports.host import HostError, Runners, RunnerState, RunnerView, S
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.processes import Footprint, FoundProcess
 from reconciler.ports.strays import Stray
+from reconciler.resources._checks import refuse_newer
 from reconciler.resources._footprint import gaps, of_calls, of_scripts
 from reconciler.resources._ports import look_for_with_ports
 from reconciler.resources._program import Program, ended, last_line
@@ -110,7 +111,7 @@ class Application(Program):
         default="resident",
     )
     runtime: Literal["runner", "unit"] = resource_field(
-        "What supervises the program: a runner of the cluster, or a transient systemd unit. With "
+        "What supervises the program: the cluster itself, or a transient systemd unit. With "
         "a unit, systemctl shows the program and its output goes to the journal.",
         default="runner",
         example="unit",
@@ -197,7 +198,7 @@ class Application(Program):
         found += await self._launch.check(place, gaps(" ".join(self.command)))
         is_undone = self.mode == "one-shot" and self.stop_command
         if is_undone and await self._footprint(place) == Footprint():
-            found += undetected("it is a one-shot program", "use type: script with a status script")
+            found += undetected("the program is one-shot", "use type: script with a status script")
         try:
             await self._runners(place).prepare()
         except HostError as error:
@@ -206,8 +207,7 @@ class Application(Program):
 
     async def activate(self, place: Place, permit: Permit) -> None:
         view = await self._runners(place).observe(place.name)
-        if view.epoch is not None and view.epoch > permit.epoch:
-            raise ResourceError(f"it runs at the newer epoch {view.epoch} already", retry=False)
+        refuse_newer(view.epoch, permit.epoch)
         if self._judge(view)[0] is ResourceState.ACTIVE and view.epoch == permit.epoch:
             return
         if view.state is not RunnerState.ABSENT:
@@ -252,7 +252,7 @@ class Application(Program):
         return await self._launch.footprint(place, direct)
 
     async def keep(self, place: Place, permit: Permit) -> None:  # noqa: ARG002 - it starts nothing
-        """Track the program's container, and any manually started replacement instance."""
+        """Keep tracking the program's container, even after a manual restart, until cancelled."""
         footprint = await self._footprint(place)
         while True:
             with suppress(HostError):  # `observe` reports it
@@ -323,7 +323,7 @@ class Application(Program):
                     else (ResourceState.ACTIVE, "")
                 )
             case RunnerState.STOPPING:
-                return ResourceState.PARTIAL, "it is being stopped"
+                return ResourceState.PARTIAL, "the resource is being stopped"
             case RunnerState.EXITED:
                 if once and view.exit_code in self.success_exit_codes:
                     return ResourceState.ACTIVE, ""
@@ -332,12 +332,12 @@ class Application(Program):
             case RunnerState.LOST if view.left is None:
                 return (
                     ResourceState.UNKNOWN,
-                    "its runner died, and its remaining processes cannot be listed",
+                    "the supervisor died, and the remaining processes cannot be listed",
                 )
             case RunnerState.LOST if view.left:
-                return ResourceState.PARTIAL, f"its runner died, {view.left} processes are left"
+                return ResourceState.PARTIAL, f"the supervisor died; {view.left} processes remain"
             case _:
-                return ResourceState.FAILED, "its runner died, and the program with it"
+                return ResourceState.FAILED, "the supervisor died, and the program with it"
 
     async def _wait_until_started(self, place: Place) -> None:
         if self.mode == "one-shot":
@@ -369,7 +369,7 @@ class Application(Program):
             raise ResourceError(reason or "the program was stopped")
 
     async def _undo(self, place: Place, epoch: int) -> None:
-        """Run the stop command in a new runner, because the original runner has died."""
+        """Run the stop command under a new supervisor, because the original one has died."""
         runners = self._runners(place)
         await runners.stop(place.name, epoch, StopPlan(grace_s=0.0))
         undo = self._workload(place, epoch).with_command(self.stop_command or ())

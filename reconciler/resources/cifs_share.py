@@ -91,7 +91,7 @@ class Share(Model):
         default_text="root",
     )
     comment: Annotated[Line, AfterValidator(_literal)] = live_field(
-        "Text that clients show beside the name.", default="", example="Letters and offers"
+        "Description of the share, shown by clients.", default="", example="Letters and offers"
     )
     read_only: bool = live_field("Whether clients may only read.", default=False)
     guests: bool = live_field("Whether clients may connect without a password.", default=False)
@@ -275,7 +275,7 @@ class CifsShare(Daemon):
             if "\n" in password:
                 raise ResourceError(f"the password of {name} has several lines", retry=False)
             permit.check()
-            what, twice = f"system user {name} gets no account", f"{password}\n" * 2
+            what, twice = f"no Samba account could be created for user {name}", f"{password}\n" * 2
             await run_tool(host, what, *accounts, "-s", "-a", name, stdin=twice)
         await self._remember(place, wanted)
 

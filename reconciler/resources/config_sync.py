@@ -252,8 +252,8 @@ class ConfigSync(Claimed):
     async def health(self, site: Site, name: str, timeout_s: float) -> Sample:  # noqa: ARG002
         claim, changed = site.host.claims.all().get(name), site.host.claims.changed
         if claim is None:
-            return Sample(False, f"{name} does not run here", changed=changed)
-        reason = claim.problem or "the store has all changes"
+            return Sample(False, f"{name} is not running on this server", changed=changed)
+        reason = claim.problem or "all file changes are saved in the store"
         return Sample(True, reason, warning=bool(claim.problem), changed=changed)
 
     async def _publish_last(self, place: Place, epoch: int) -> str:

@@ -124,10 +124,10 @@ class FloatingIp(ResourceType):
                 continue
             subnets = {network, own.network} if "/" in self.address else {network}
             if own.network.prefixlen < network.prefixlen:
-                text = f"would make all of {own.network} neighbours: the network is {network}"
+                text = f"the prefix would make all of {own.network} local: the network is {network}"
                 yield ("spec", "address"), f"{text}, write {own.ip}/{network.prefixlen}"
             elif any(own.ip == subnet[0] and subnet.num_addresses > 2 for subnet in subnets):
-                yield ("spec", "address"), f"{own.ip} is the address of its network itself"
+                yield ("spec", "address"), f"{own.ip} is the network address of its subnet"
             elif own.version == 4 and any(
                 own.ip == subnet[-1] and subnet.num_addresses > 2 for subnet in subnets
             ):
@@ -152,12 +152,12 @@ class FloatingIp(ResourceType):
         ours = self._ours(held, place)
         right = [address for address in ours if self._is_right(address)]
         if len(ours) > len(right):
-            return Observation(ResourceState.PARTIAL, f"{_where(ours)} is still there")
+            return Observation(ResourceState.PARTIAL, f"{_where(ours)} is still configured")
         if right:
             where = {"interface": right[0].interface}
             return Observation(ResourceState.ACTIVE, "", right[0].epoch, where)
         if other := self._configured_by_others(held, place):
-            reason = f"{_where(other)} was configured by somebody else"
+            reason = f"{_where(other)} was configured outside the cluster"
         else:
             interface = self.interface or await place.host.network.interface_for(self.plain)
             reason = f"{self.plain} is not on {interface or 'any interface'}"
@@ -183,7 +183,7 @@ class FloatingIp(ResourceType):
         network = place.host.network
         held = await network.addresses()
         if other := self._configured_by_others(held, place):
-            raise ResourceError(f"{_where(other)} was configured by somebody else", retry=False)
+            raise ResourceError(f"{_where(other)} was configured outside the cluster", retry=False)
         interface, prefix = await self._target(place)
         for stale in self._ours(held, place):
             if (stale.address, stale.prefix, stale.interface) != (self.plain, prefix, interface):
@@ -281,7 +281,7 @@ class FloatingIp(ResourceType):
         return interface, prefix
 
     def _is_right(self, held: HeldAddress) -> bool:
-        """Return whether the configured address `held` matches every setting in the spec."""
+        """Return whether the address on the interface (`held`) matches the spec."""
         if held.address != self.plain or self.interface not in (None, held.interface):
             return False
         return "/" not in self.address or self.address == f"{held.address}/{held.prefix}"

@@ -252,10 +252,10 @@ class HybridDisk(MirroredDisk):
         if view is None:
             held = await self._holds(place, claim)
             state = ResourceState.PARTIAL if held else ResourceState.INACTIVE
-            return Observation(state, "its engine does not run", claim.epoch)
+            return Observation(state, "the mirror engine is not running", claim.epoch)
         if view.over:
             return Observation(ResourceState.FAILED, view.over, claim.epoch)
-        reason = "" if claim.reserved else "only fencing prevents a second writer"
+        reason = "" if claim.reserved else "only fencing keeps other servers from writing"
         return Observation(ACTIVE, reason, claim.epoch)
 
     async def _holds(self, place: Place, claim: Claim) -> bool:
@@ -280,14 +280,14 @@ class HybridDisk(MirroredDisk):
     async def activate(self, place: Place, permit: Permit) -> None:
         claim = self._claim(place)
         if claim is not None and claim.epoch > permit.epoch:
-            raise ResourceError(f"it is held at the newer epoch {claim.epoch}", retry=False)
+            raise ResourceError(f"the disk is in use at the newer epoch {claim.epoch}", retry=False)
         if self.standby_of is None:
             await self._serving().activate(place, permit, lambda: self._take(place, permit))
         elif self._other_claim(place) is None:
             await self._take(place, permit)
 
     async def _take(self, place: Place, permit: Permit) -> None:
-        """Reserve the disk, then start the engine.
+        """Reserve the shared disk for this server, then start the mirror engine on it.
 
         An engine that already runs here as secondary continues at the new epoch.
         """

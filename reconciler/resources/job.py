@@ -1,4 +1,4 @@
-"""A command that runs on a schedule, where its group runs.
+"""Runs a command on a schedule, on the server that owns the job's group.
 
 Each job has a supervisor process (a runner), which runs either the job's latest command or an idle
 placeholder program. A run is therefore frozen, killed and adopted like every other program of the
@@ -17,10 +17,11 @@ from reconciler.decide.records.jobs import JobRecord, JobRun, RunOutcome
 from reconciler.decide.records.readiness import LackCode
 from reconciler.decide.wall_time import date_and_time
 from reconciler.plugin import Place, StartLevel, type_field
-from reconciler.ports.driver import Observation, Permit, PermitExpired, ResourceError, ResourceState
+from reconciler.ports.driver import Observation, Permit, PermitExpired, ResourceState
 from reconciler.ports.host import HostError, RunnerState, StopPlan, Workload
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.jobs import JobRecords
+from reconciler.resources._checks import refuse_newer
 from reconciler.resources._program import Program, ended
 from reconciler.resources._stopping import (
     stop_runner,
@@ -115,8 +116,7 @@ class Job(Program):
 
     async def activate(self, place: Place, permit: Permit) -> None:
         epoch = (await self.observe(place)).epoch
-        if epoch is not None and epoch > permit.epoch:
-            raise ResourceError(f"it runs at the newer epoch {epoch} already", retry=False)
+        refuse_newer(epoch, permit.epoch)
         if epoch != permit.epoch:
             permit.check()
             await self.deactivate(place, permit.epoch)
@@ -238,7 +238,7 @@ class _Scheduler:
         if code in self._job.success_exit_codes:
             outcome, reason = RunOutcome.SUCCEEDED, ""
         elif code is None and not self._problem:
-            outcome, reason = RunOutcome.INTERRUPTED, f"its end on {run.server} was not observed"
+            outcome, reason = RunOutcome.INTERRUPTED, f"the result on {run.server} is unknown"
         log = self._log() if run.epoch == self._permit.epoch else ""
         is_rotated = len(log) < run.log_from
         output = (log if is_rotated else log[run.log_from :])[-OUTPUT_LIMIT:]

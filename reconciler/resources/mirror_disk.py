@@ -106,7 +106,7 @@ class MirrorDisk(MirroredDisk):
             "Block device for each of the two servers, if the names differ.",
             default=None,
             example={"n1": "/dev/disk/by-id/wwn-0x50a1", "n2": "/dev/disk/by-id/wwn-0x50b7"},
-            default_text="`file` or `device` is given",
+            default_text="both servers use the same `file` or `device`",
         )
     )
     metadata_file: AbsolutePath | None = resource_field(
@@ -237,7 +237,7 @@ class MirrorDisk(MirroredDisk):
         view = await place.host.mirrors.view(place.name) if self.engine == "drbd" else None
         if view is None or not view.serves:
             return None
-        return Stray("DRBD is primary there", certain=False, likely=True, named=True)
+        return Stray("DRBD was made primary by hand", certain=False, likely=True, named=True)
 
     async def stray_check_is_costly(self, place: Place) -> bool:  # noqa: ARG002 - by its engine
         return self.engine == "drbd"

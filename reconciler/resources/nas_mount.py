@@ -1,4 +1,4 @@
-"""A network file system that is mounted where the group runs."""
+"""Mounts a network file system on the server that runs the group."""
 
 import re
 from contextlib import suppress
@@ -45,7 +45,7 @@ _REFUSED_OPTIONS = {
         "the password would be readable in the spec: use `password`",
     ),
     "bg": "the mount could complete after the group has left the server",
-    **dict.fromkeys(("remount", "bind", "rbind", "move"), "it mounts nothing new"),
+    **dict.fromkeys(("remount", "bind", "rbind", "move"), "it reuses an existing mount"),
 }
 
 

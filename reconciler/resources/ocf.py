@@ -21,6 +21,7 @@ from reconciler.ports.probes import Sample
 from reconciler.ports.processes import Footprint
 from reconciler.ports.resource_agents import ROOT, AgentCall, Heard
 from reconciler.ports.strays import Stray
+from reconciler.resources._checks import refuse_newer
 from reconciler.resources._elsewhere import see_it_nowhere_else
 from reconciler.resources._footprint import gaps, of_agent, of_scripts
 from reconciler.resources._ocf_answers import (
@@ -422,7 +423,7 @@ class Ocf(ResourceType):
             raise HostError(f"its monitor: {said.reason}")
         # Many agents answer with an error on a standby, which lacks the disk with their files.
         if is_running(said):
-            return Stray("its agent's monitor reports it as running")
+            return Stray("the OCF monitor action reports the resource as running")
         return await self._other_mount(place)
 
     async def _other_mount(self, place: Place) -> Stray | None:
@@ -564,8 +565,7 @@ class Ocf(ResourceType):
     async def activate(self, place: Place, permit: Permit) -> None:
         runners = place.host.runners
         view = await runners.observe(place.name)
-        if view.epoch is not None and view.epoch > permit.epoch:
-            raise ResourceError(f"it runs at the newer epoch {view.epoch} already", retry=False)
+        refuse_newer(view.epoch, permit.epoch)
         if view.epoch != permit.epoch or not await self._is_started(place, view):
             if view.state is not RunnerState.ABSENT:
                 permit.check()
@@ -620,7 +620,7 @@ class Ocf(ResourceType):
 
     async def give_up(self, place: Place, epoch: int) -> str:
         await place.host.runners.kill(place.name, epoch)
-        return f"; the agent and all that it started were killed{last_words(place)}"
+        return f"; the OCF agent and all its child processes were killed{last_words(place)}"
 
     # -- stop ----------------------------------------------------------------------------------
 
@@ -678,7 +678,7 @@ async def _read(place: Place, path: str) -> str:
 
 
 async def _until_ended(place: Place) -> None:
-    """Return when the start is no longer under way."""
+    """Wait until the OCF agent's `start` action has finished."""
     runners = place.host.runners
     while (await runners.observe(place.name)).state is RunnerState.RUNNING:
         await runners.changed(place.name, RunnerState.RUNNING)
@@ -695,9 +695,9 @@ def _judge(view: RunnerView) -> tuple[ResourceState, str]:
         case RunnerState.ABSENT:
             return ResourceState.INACTIVE, ""
         case RunnerState.RUNNING:
-            return ResourceState.PARTIAL, "its start is still in progress"
+            return ResourceState.PARTIAL, "the resource is still starting"
         case RunnerState.STOPPING:
-            return ResourceState.PARTIAL, "it is being stopped"
+            return ResourceState.PARTIAL, "the resource is being stopped"
         case RunnerState.EXITED if view.exit_code == SUCCESS:
             return ResourceState.ACTIVE, ""
         case RunnerState.EXITED:
@@ -705,7 +705,7 @@ def _judge(view: RunnerView) -> tuple[ResourceState, str]:
         case _ if view.left is None:
             return (
                 ResourceState.UNKNOWN,
-                "its runner died, and its remaining processes cannot be listed",
+                "the supervisor died, and the remaining processes cannot be listed",
             )
         case _:
-            return ResourceState.FAILED, "its runner died before the start ended"
+            return ResourceState.FAILED, "the supervisor died before the start ended"

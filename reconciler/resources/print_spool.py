@@ -145,7 +145,7 @@ class Printer(Model):
     ppd: OwnPath | None = live_field(
         "PPD file to use instead of a model.", default=None, example="/usr/share/ppd/laser.ppd"
     )
-    description: Line = live_field("Text that clients show.", default="", example="Invoices")
+    description: Line = live_field("Description shown by clients.", default="", example="Invoices")
     location: Line = live_field("Location of the printer.", default="", example="Room 12")
     options: dict[Word, Word] = live_field(
         "Options as for `lpadmin -o`.", default_factory=dict, example={"media-default": "a4"}

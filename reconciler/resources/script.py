@@ -16,6 +16,7 @@ from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.probes import ProbeUnavailable, Sample
 from reconciler.ports.processes import Footprint
 from reconciler.ports.strays import Stray
+from reconciler.resources._checks import refuse_newer
 from reconciler.resources._footprint import gaps, of_scripts
 from reconciler.resources._program import Program, ended, last_line, last_words
 from reconciler.resources._shell_text import programs_of, surely_called
@@ -175,7 +176,7 @@ class Script(Program):
     @model_validator(mode="after")
     def _codes_differ(self) -> "Script":
         if 0 in self.stopped_exit_codes:
-            raise ValueError("stoppedExitCodes cannot contain 0, which means that it runs")
+            raise ValueError("stoppedExitCodes cannot contain 0, which means running")
         return self
 
     @property
@@ -216,20 +217,20 @@ class Script(Program):
             case RunnerState.RUNNING if not sync:
                 return ResourceState.ACTIVE, ""
             case RunnerState.RUNNING:
-                return ResourceState.PARTIAL, "its start script is still running"
+                return ResourceState.PARTIAL, "the start script is still running"
             case RunnerState.STOPPING:
-                return ResourceState.PARTIAL, "it is being stopped"
+                return ResourceState.PARTIAL, "the resource is being stopped"
             case RunnerState.EXITED if sync and view.exit_code in self.success_exit_codes:
                 return ResourceState.ACTIVE, ""
             case RunnerState.EXITED:
-                return ResourceState.FAILED, f"its start script {ended(view.exit_code)}"
+                return ResourceState.FAILED, f"the start script {ended(view.exit_code)}"
             case _ if view.left is None:
                 return (
                     ResourceState.UNKNOWN,
-                    "its runner died, and its remaining processes cannot be listed",
+                    "the supervisor died, and the remaining processes cannot be listed",
                 )
             case _:
-                return ResourceState.FAILED, "its runner died before the start script ended"
+                return ResourceState.FAILED, "the supervisor died before the start script ended"
 
     async def _ask(self, place: Place, epoch: int) -> tuple[bool | None, str]:
         """Run the status script, and return whether the workload runs, with an explanation.
@@ -237,13 +238,13 @@ class Script(Program):
         The first value is None if the state is unknown.
         """
         if self.status is None:
-            return None, "it has no status script"
+            return None, "the resource has no status script"
         said = await self._run(place, self.status, "status", epoch, self.status_timeout)
         if said.exit_code == 0:
             return True, ""
         if said.exit_code in self.stopped_exit_codes:
-            return False, f"its status script says that it does not run ({said.reason})"
-        return None, f"its status script: {said.reason}{last_line(said.output)}"
+            return False, f"the status script reports the resource as stopped ({said.reason})"
+        return None, f"the status script failed: {said.reason}{last_line(said.output)}"
 
     async def find_stray(self, place: Place) -> Stray | None:
         """Run the status script on a standby server, to detect an instance started by hand.
@@ -258,7 +259,7 @@ class Script(Program):
         if runs is None:
             raise HostError(reason)
         return (
-            Stray("its status script reports it as running", self.stop is not None)
+            Stray("the status script reports the resource as running", self.stop is not None)
             if runs
             else None
         )
@@ -269,7 +270,7 @@ class Script(Program):
         permit.check()
         said = await self._run(place, self.stop, "stop", 0, self.stop_timeout * OWN_SHARE)
         if said.exit_code not in self.stop_exit_codes:
-            raise ResourceError(f"its stop script: {said.reason}{last_line(said.output)}")
+            raise ResourceError(f"the stop script failed: {said.reason}{last_line(said.output)}")
         await end_outside(place, await self._footprint(place), self.stop_timeout)
 
     async def stray_check_is_costly(self, place: Place) -> bool:
@@ -314,7 +315,7 @@ class Script(Program):
             )
             found += undetected("it has standbyStart", advice)
         elif keeps_running and self.status is None and await self._footprint(place) == Footprint():
-            found += undetected("it has no status script", "add a status script")
+            found += undetected("the resource has no status script", "add a status script")
         return found + await place.look_for(
             Need(LackCode.DIRECTORY, self.cwd),
             *(self._needs_program(line, LackCode.INTERPRETER) for line in runs),
@@ -328,8 +329,7 @@ class Script(Program):
 
     async def activate(self, place: Place, permit: Permit) -> None:
         view = await place.host.runners.observe(place.name)
-        if view.epoch is not None and view.epoch > permit.epoch:
-            raise ResourceError(f"it runs at the newer epoch {view.epoch} already", retry=False)
+        refuse_newer(view.epoch, permit.epoch)
         if view.epoch == permit.epoch and await self._is_started(place, view):
             with suppress(HostError):  # a changed spec may have another stop script
                 await self._place_all(place)
@@ -345,7 +345,7 @@ class Script(Program):
 
     async def give_up(self, place: Place, epoch: int) -> str:
         await place.host.runners.kill(place.name, epoch)
-        return f"; its script and all that it started were killed{last_words(place)}"
+        return f"; the script and all its child processes were killed{last_words(place)}"
 
     async def _is_started(self, place: Place, view: RunnerView) -> bool:
         """Return whether a start at this epoch is complete or in progress.
@@ -372,7 +372,7 @@ class Script(Program):
     def _require(self, place: Place, view: RunnerView) -> None:
         state, reason = self._judge(view)
         if state is not ResourceState.ACTIVE:
-            raise ResourceError(f"{reason or 'it was stopped'}{last_words(place)}")
+            raise ResourceError(f"{reason or 'the resource was stopped'}{last_words(place)}")
 
     async def _workload(self, place: Place, epoch: int) -> Workload:
         return Workload(
@@ -425,7 +425,7 @@ class Script(Program):
             limit = self.stop_timeout * share
             said = await self._run(place, self.stop, "stop", view.epoch or epoch, limit)
             if said.exit_code not in self.stop_exit_codes:
-                text = f"its stop script: {said.reason}{last_line(said.output)}"
+                text = f"the stop script failed: {said.reason}{last_line(said.output)}"
                 if self.mode == "sync" and not await self._is_surely_stopped(place, epoch, view):
                     raise ResourceError(text)
                 place.events.emit(
@@ -508,9 +508,13 @@ async def _command(place: Place, script: ScriptText) -> tuple[str, ...]:
 
 
 def _with_answer(state: ResourceState, runs: bool | None, reason: str) -> tuple[ResourceState, str]:
-    """Return the resource's state and reason, corrected by the status script's answer `runs`."""
+    """Combine the recorded state of the resource with the status script's result `runs`."""
     if runs is None:
         return ResourceState.UNKNOWN, reason
     if state is ResourceState.ACTIVE:
         return (state, "") if runs else (ResourceState.FAILED, reason)
-    return (ResourceState.PARTIAL, "it runs, but was not started here") if runs else (state, "")
+    return (
+        (ResourceState.PARTIAL, "the workload runs, but was not started here")
+        if runs
+        else (state, "")
+    )

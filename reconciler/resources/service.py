@@ -33,6 +33,7 @@ from reconciler.ports.units import (
     UnitView,
     Upgrade,
 )
+from reconciler.resources._checks import refuse_newer
 from reconciler.resources._stopping import end_outside, keep_tracking
 from reconciler.resources._strays import find_container, find_footprint
 from reconciler.resources._unit_advice import refusal
@@ -232,8 +233,7 @@ class Service(ResourceType):
     async def activate(self, place: Place, permit: Permit) -> None:
         units = place.host.units
         claim = units.claims().get(place.name)
-        if claim is not None and claim.epoch > permit.epoch:
-            raise ResourceError(f"it runs at the newer epoch {claim.epoch} already", retry=False)
+        refuse_newer(claim.epoch if claim is not None else None, permit.epoch)
         ours = claim is not None and (claim.unit, claim.epoch) == (self.unit, permit.epoch)
         view = await units.look(self.unit)
         while ours and view.upgrade is Upgrade.RUNNING:  # its files may be half unpacked

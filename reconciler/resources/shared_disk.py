@@ -105,7 +105,7 @@ class SharedDisk(MountedDisk):
         default_text="there is no file system",
     )
     format_consent: Annotated[str, Field(min_length=1, max_length=100)] | None = live_field(
-        "Any word. It permits creating the file system once, if the disk is blank. A word cannot "
+        "Any word here permits creating the file system once, if the disk is blank. A word cannot "
         "be used twice.",
         default=None,
         example="new-array-2026",
@@ -200,13 +200,13 @@ class SharedDisk(MountedDisk):
         if not mounts and self.mount_point is not None:
             held = claim.reserved and not lost
             state = ResourceState.PARTIAL if held else ResourceState.INACTIVE
-            return Observation(state, "it is not mounted", claim.epoch)
+            return Observation(state, "the disk is not mounted", claim.epoch)
         problem = lost or self._wrong(mounts)
         if problem:
             own = [one for one in mounts if one.directory == self.mount_point]
             is_writable = not lost and not all(one.read_only for one in own or mounts)
             return Observation(ResourceState.FAILED, problem, claim.epoch, is_writable=is_writable)
-        reasons = [] if claim.reserved else ["only fencing prevents a second writer"]
+        reasons = [] if claim.reserved else ["only fencing keeps other servers from writing"]
         if paths := self._paths(place):
             reasons.append(paths)
         return Observation(ResourceState.ACTIVE, "; ".join(reasons), claim.epoch)
@@ -226,9 +226,9 @@ class SharedDisk(MountedDisk):
     def _wrong(self, mounts: Sequence[Mounted]) -> str:
         for mount in mounts:
             if mount.directory != self.mount_point:
-                return f"it is mounted on {mount.directory}, too"
+                return f"the disk is also mounted on {mount.directory}"
             if mount.read_only and "ro" not in self.mount_options.split(","):
-                return "its file system became read-only after an error"
+                return "the file system became read-only after an error"
         return ""
 
     async def prepare(self, place: Place) -> None:
@@ -245,7 +245,7 @@ class SharedDisk(MountedDisk):
         disks = place.host.disks
         claim = disks.claims().get(place.name)
         if claim is not None and claim.epoch > permit.epoch:
-            raise ResourceError(f"it is held at the newer epoch {claim.epoch}", retry=False)
+            raise ResourceError(f"the disk is in use at the newer epoch {claim.epoch}", retry=False)
         found = await self.observe(place)
         if found.state is ResourceState.ACTIVE and found.epoch == permit.epoch:
             return
@@ -395,4 +395,4 @@ class SharedDisk(MountedDisk):
 
 
 def _where(mounts: Sequence[Mounted]) -> str:
-    return f"it is mounted on {', '.join(mount.directory for mount in mounts)}"
+    return f"the disk is mounted on {', '.join(mount.directory for mount in mounts)}"

@@ -139,7 +139,7 @@ class VirtualIp(ResourceType):
             if held in ours:
                 refuse_newer(held.epoch, permit.epoch)
             elif held.address == self.address:
-                text = f"{self.address} on {held.interface} was configured by somebody else"
+                text = f"{self.address} on {held.interface} was configured outside the cluster"
                 raise ResourceError(text, retry=False)
         for stale in (held for held in ours if not self._is_right(held)):
             permit.check()

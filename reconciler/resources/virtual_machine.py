@@ -1,4 +1,4 @@
-"""A virtual machine that runs where its group runs."""
+"""Runs a virtual machine on the server that owns its group."""
 
 from collections.abc import Callable
 from typing import Annotated, ClassVar, Literal, Self
@@ -82,7 +82,7 @@ class VirtualMachine(Hardware):
         "other resources of the group must support a live move.",
         default=None,
         example={"port": 49152},
-        default_text="it is stopped and started",
+        default_text="a move stops the virtual machine and starts it on the other server",
     )
 
     @model_validator(mode="after")

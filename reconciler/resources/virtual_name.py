@@ -50,7 +50,7 @@ Addresses = Annotated[tuple[Address, ...], Field(min_length=1, max_length=8)]
 
 
 class TsigKey(Model):
-    """The key that signs queries and updates."""
+    """The TSIG key that signs DNS queries and updates."""
 
     name: Domain = live_field("Name of the key on the name server.", example="cluster")
     algorithm: Literal["hmac-sha256", "hmac-sha384", "hmac-sha512", "hmac-sha1"] = live_field(
@@ -92,7 +92,7 @@ class VirtualName(Claimed):
         "The fully qualified DNS name.", example="shop.example.org"
     )
     fixed: Addresses | None = live_field(
-        "Addresses of the name, such as the group's floating address. Exactly one of `addresses`, "
+        "Addresses of the name, such as the group's floating address. Set just one of `addresses`, "
         "`network` and `byServer`.",
         default=None,
         key="addresses",
@@ -109,7 +109,7 @@ class VirtualName(Claimed):
         example={"n1": ["192.0.2.10"], "n2": ["198.51.100.10"]},
     )
     name_servers: Addresses = live_field(
-        "Servers that take updates of the zone, tried in this order.", example=["10.77.2.53"]
+        "DNS servers that accept updates of the zone, tried in this order.", example=["10.77.2.53"]
     )
     port: Port = live_field("TCP port of the name servers.", default=53)
     key: TsigKey = live_field(
@@ -230,7 +230,7 @@ class VirtualName(Claimed):
     async def health(self, site: Site, name: str, timeout_s: float) -> Sample:
         claim, changed = site.host.claims.all().get(name), site.host.claims.changed
         if claim is None:
-            return Sample(False, f"{name} does not run here", changed=changed)
+            return Sample(False, f"{name} is not running on this server", changed=changed)
         wanted = HostName(self.name, tuple(claim.held.split()), 0, self.reverse, "")
         try:
             async with asyncio.timeout(timeout_s * 0.8):

@@ -42,7 +42,7 @@ def _messages(control: socket.socket) -> Iterator[dict[str, Any]]:
 
 
 def _prepare(job: dict[str, Any], wake: int) -> Holder:
-    """Prepare a job up to the start of its workload, and return its supervisor.
+    """Prepare everything for starting a workload, and return the supervisor that will run it.
 
     Everything that can fail is done here, before the agent sends `go`. Raises `Refused` or
     `LaunchError`.
@@ -125,7 +125,7 @@ def _detach() -> int:
 
 
 def main() -> NoReturn:
-    """Run until the workload is gone. The exit code is 0 unless nothing could be started."""
+    """Supervise one workload until it has ended. Return 0 unless it could not be started."""
     wake = _detach()
     holder: Holder | None = None
     with socket.socket(fileno=CONTROL) as control:

@@ -152,7 +152,7 @@ class Holder:
 
     @property
     def _is_clearing(self) -> bool:
-        """Whether a long-running program has exited by itself, so its children must be stopped."""
+        """Whether the workload's main process has exited and its children must now be stopped."""
         return self.record.state == records.EXITED and not self.job["keep_after_exit"]
 
     def _serve(self, number: int, client: Client | None) -> None:
@@ -347,7 +347,7 @@ class Holder:
         self.discard()
 
     def discard(self) -> None:
-        """Remove everything that belongs only to this supervisor."""
+        """Remove this supervisor's cgroup and socket, and release its lock."""
         if self.record.cgroup is not None:
             cgroup.remove(self.record.cgroup)
         with suppress(FileNotFoundError):

@@ -1,4 +1,4 @@
-"""A runner's state file, and how to identify a process when its pid may have been reused.
+"""Reads and writes a supervisor's state file, and identifies processes despite PID reuse.
 
 The supervisor writes the state file. The agent (`adapters.linux.runners`) reads it, even if that
 agent was started after the supervisor.
@@ -52,7 +52,7 @@ class Record:
 
 
 def read(directory: str) -> Record | None:
-    """Return the record in a runner's directory, or None.
+    """Read a supervisor's state file; None if there is none. Raises `ValueError` if it is damaged.
 
     Raises `ValueError` if it is unreadable.
     """
@@ -66,7 +66,7 @@ def read(directory: str) -> Record | None:
         content["main"] = Process(**content["main"]) if content["main"] else None
         return Record(**content)
     except (TypeError, KeyError) as error:
-        raise ValueError(f"unreadable runner record: {error}") from error
+        raise ValueError(f"the supervisor's state file is unreadable: {error}") from error
 
 
 def write(directory: str, record: Record) -> None:
@@ -83,7 +83,7 @@ def note_emptied(directory: str, record: Record) -> None:
 
 
 def is_emptied(directory: str, record: Record) -> bool:
-    """Return whether all processes of this run are recorded as exited, so none need be sought."""
+    """Return whether the workload is recorded as having no processes left."""
     if record.state != EXITED or (record.cgroup and os.path.exists(record.cgroup)):
         return False
     try:
@@ -94,7 +94,7 @@ def is_emptied(directory: str, record: Record) -> bool:
 
 
 def identify(pid: int) -> Process | None:
-    """Return the living process with this number, or None if there is none or only a zombie."""
+    """Return the process with this PID and its start time, or None if it is gone or a zombie."""
     fields = stat_fields(pid)
     if fields is None or fields[0] in ("Z", "X"):
         return None

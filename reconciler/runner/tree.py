@@ -35,7 +35,7 @@ def below(ancestor: int) -> set[int]:
 
 
 def strays(record: Record) -> set[int]:
-    """Return the remaining processes of a workload whose runner is gone.
+    """Return the remaining processes of a workload whose supervisor has died.
 
     Raises `OSError` if they cannot be determined.
     """

@@ -96,9 +96,9 @@ def test_what_is_not_there_is_an_error_of_its_own() -> None:
     [
         ("crm_mon -1", "use clusterctl status"),
         ("cibadmin -Q", "there is no CIB"),
-        ("crm_node -R n2", "offers only what resource agents need"),
-        ("crm_resource -r vm --ban", "offers only what resource agents need"),
-        ("crm_resource -r vm -g target-role", "resources have no such settings here"),
+        ("crm_node -R n2", "emulates only the options that OCF agents need"),
+        ("crm_resource -r vm --ban", "emulates only the options that OCF agents need"),
+        ("crm_resource -r vm -g target-role", "resource settings are not supported"),
     ],
 )
 def test_what_a_tool_does_not_do_it_says(line: str, words: str) -> None:

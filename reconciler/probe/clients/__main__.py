@@ -28,7 +28,7 @@ _PR_SET_PDEATHSIG = 1
 
 
 class Worker:
-    """Answers the requests of one probe process."""
+    """Runs the checks that the probe process requests, each in its own thread."""
 
     def __init__(self, client: str) -> None:
         self._client, self._module = client, f"{__package__}.{client}"

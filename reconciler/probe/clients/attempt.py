@@ -1,4 +1,4 @@
-"""One check in a worker: its settings, how far it got, and the connections that it opened."""
+"""The state of one running database, DNS or FTP check: settings, current step and connections."""
 
 import socket
 from contextlib import suppress

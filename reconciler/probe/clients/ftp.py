@@ -48,7 +48,7 @@ class _Client(ftplib.FTP):
     def getline(self) -> str:
         self._lines += 1
         if self._lines > LINE_LIMIT:
-            raise ftplib.error_proto(f"more than {LINE_LIMIT} lines")
+            raise ftplib.error_proto(f"the FTP server sent more than {LINE_LIMIT} lines")
         return super().getline()
 
     def transfercmd(self, cmd: str, rest: int | str | None = None) -> socket.socket:

@@ -88,7 +88,7 @@ class Mysql(MysqlDialect):
             rows = cursor.fetchall()
         lags = [row.get("Seconds_Behind_Source", row.get("Seconds_Behind_Master")) for row in rows]
         if None in lags:
-            raise Finding(Result.LAGGING, "replication to this replica does not run")
+            raise Finding(Result.LAGGING, "replication to this replica is not running")
         return float(max(lags, default=0))
 
     def describe(self, error: Exception) -> tuple[str, str, Result]:

@@ -105,7 +105,7 @@ class MysqlDialect(Database, ABC):
         status = self._status(f"{_SEMI_SYNC}%")
         for role in (f"{_SEMI_SYNC}master", f"{_SEMI_SYNC}source"):
             if (status.get(f"{role}_status"), status.get(f"{role}_clients")) == ("ON", "0"):
-                reason = "commits wait: no semi-synchronous replica is connected"
+                reason = "commits hang: no semi-synchronous replica is connected"
                 raise Finding(Result.DEGRADED, reason)
 
     def _status(self, pattern: str) -> dict[str, str]:

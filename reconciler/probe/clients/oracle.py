@@ -74,7 +74,7 @@ class Oracle(Database):
             return 0.0
         value, computed, received = rows[0]
         if not (received and (lag := re.match(r"\+(\d+) (\d+):(\d+):(\d+)", value or ""))):
-            raise Finding(Result.LAGGING, "this standby does not know its apply lag")
+            raise Finding(Result.LAGGING, "this Oracle standby does not report its apply lag")
         days, hours, minutes, seconds = map(int, lag.groups())
         # On a disconnected standby the value stays constant, and only its age grows.
         age_s = max(0.0, (_time(computed) - _time(received)).total_seconds())

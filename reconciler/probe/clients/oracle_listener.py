@@ -1,4 +1,4 @@
-"""Evaluates an unknown-service error of Oracle's listener, for the native and the ODBC driver."""
+"""Interprets the Oracle listener's "unknown service" error, for the native and ODBC drivers."""
 
 import time
 from collections.abc import Hashable, Iterator

@@ -102,5 +102,5 @@ class PostgresqlDialect(Database, ABC):
         count = re.match(r"\s*(?:any|first)?\s*(\d+)\s*\(", names, re.I)
         needed, ((mode, connected),) = int(count[1]) if count else 1, self.run(_SYNCHRONOUS)
         if mode not in ("off", "local") and connected < needed:
-            reason = f"commits wait: {connected} of {needed} synchronous standbys are connected"
+            reason = f"commits hang: {connected} of {needed} synchronous standbys are connected"
             raise Finding(Result.DEGRADED, reason)

@@ -141,7 +141,7 @@ class Database(ABC):
         return self.run(select)
 
     def specialised(self) -> "Database":
-        """Return a `Database` specific to the product that has answered, on the same connection."""
+        """Return a product-specific `Database`, such as one for MySQL, on the same connection."""
         return self
 
     def read(self, table: str) -> str:

@@ -30,7 +30,7 @@ async def check(server: Connection, settings: Settings) -> str:
     if settings["max_age"] and version.count("/") == 2:
         built = version.rpartition("/")[2]
         if time.time() - time.mktime(time.strptime(built)) > settings["max_age"]:
-            raise Finding(Result.LAGGING, f"the signatures are from {built}; does freshclam run?")
+            raise Finding(Result.LAGGING, f"the signatures are from {built}; check freshclam")
     return version
 
 

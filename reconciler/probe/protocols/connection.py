@@ -78,7 +78,7 @@ Talk = Callable[[Connection, Settings], Awaitable[str]]
 
 
 def conversation(talk: Talk) -> Check:
-    """Wrap a function that talks to a connected server as a check.
+    """Turn a function that talks to a connected server into a check that also opens the connection.
 
     The function returns the reason why the service is healthy. It raises `Finding`, or `ValueError`
     for a response that violates its protocol.

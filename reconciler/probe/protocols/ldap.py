@@ -57,7 +57,7 @@ def _search(base: str) -> bytes:
 
 
 async def _outcome(server: Connection, what: str, otherwise: Result) -> int:
-    """Read the answers to one request, and return how many entries were among them."""
+    """Read the LDAP responses to one request, and return the number of entries in them."""
     entries = 0
     while True:
         tag, size = await server.exactly(2)

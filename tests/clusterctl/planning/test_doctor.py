@@ -117,11 +117,11 @@ def test_a_store_that_takes_no_writes_is_not_green(
     healthy: FakeCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert found(healthy, "store-writes", "cluster")["result"] == "PASS"
-    members(monkeypatch, away=(), alarm="its space is used up, so the store takes no writes")
+    members(monkeypatch, away=(), alarm="the store's space is used up, so it accepts no writes")
     assert found(healthy, "store-writes", "cluster")["result"] == "FAIL"
     screen = healthy.run("status").out
     assert "CRITICAL" in screen
-    assert "store: its space is used up, so the store takes no writes" in screen
+    assert "store: the store's space is used up, so it accepts no writes" in screen
     assert healthy.run("status", "--check").code == 2
 
 

@@ -11,11 +11,11 @@ LINE = SPECS.splitlines().index(f"spec: {{group: web, type: floating-ip, {GOOD}"
 @pytest.mark.parametrize(
     ("bad", "said"),
     [
-        ("address: 10.77.2.0/24}", "10.77.2.0 is the address of its network itself"),
+        ("address: 10.77.2.0/24}", "10.77.2.0 is the network address of its subnet"),
         ("address: 10.77.2.255}", "10.77.2.255 is the broadcast address of its network"),
         ("address: 10.77.2.127/25}", "10.77.2.127 is the broadcast address of its network"),
         ("address: 10.77.2.100/8}", "the network is 10.77.2.0/24, write 10.77.2.100/24"),
-        ("address: 10.77.2.100/0}", "would make all of 0.0.0.0/0 neighbours"),
+        ("address: 10.77.2.100/0}", "the prefix would make all of 0.0.0.0/0 local"),
         (
             "address: 10.77.2.100, interface: 'eth0:1'}",
             "eth0:1 is the label of an address, not an interface: write eth0",
@@ -51,4 +51,4 @@ def test_what_an_older_version_stored_hinders_neither_a_change_nor_a_rollback(
     assert cluster.run("apply", "-f", cluster.file("specs.yaml", SPECS)).code == 0
     result = cluster.run("rollback", "--to", "1")
     assert result.code == 0, result.err
-    assert "warning: spec.address: would make all of 10.0.0.0/8 neighbours" in result.err
+    assert "warning: spec.address: the prefix would make all of 10.0.0.0/8 local" in result.err

@@ -112,7 +112,7 @@ def test_any_name_stays_a_text(name: str, capsys: pytest.CaptureFixture[str]) ->
         (("group", "Web", *AT), "'Web' is not a name"),
         (("group", "a" * 60, *AT), "is not a name"),
         (("group", "web", "--address", "10.0.0.999"), "is not an IPv4 or IPv6 address"),
-        (("group", "web", "--address", "10.0.0.0/24"), "is the address of its network"),
+        (("group", "web", "--address", "10.0.0.0/24"), "is the network address of its subnet"),
         (("group", "web", "--address", "127.0.0.1"), "not a unicast address"),
         (("group", "web", "--service", "a b"), "is not the name of a service"),
         (("group", "web", "--service", "a.b", "--service", "a-b"), "is already defined in"),

@@ -51,7 +51,7 @@ def test_a_takeover_shuts_the_old_owner_out_and_aborts_what_it_had_under_way() -
     assert unit.keys == {"n2": TWO}
     assert unit.aborted == ["n1"]
     assert not first.write()
-    assert why_not_held([first], ONE) == "another server took it at epoch 2"
+    assert why_not_held([first], ONE) == "the disk was taken over at epoch 2"
 
 
 def test_an_old_owner_gets_nothing_back_and_leaves_nothing_behind() -> None:
@@ -167,7 +167,7 @@ def test_a_lost_reservation_is_seen_and_not_taken_again_by_looking() -> None:
     take([first], ONE)
     unit.keys.clear()
     unit.holder = None
-    assert hold([first], ONE) == "its reservation is gone"
+    assert hold([first], ONE) == "the reservation was lost"
     assert unit.keys == {}
 
 

@@ -154,4 +154,4 @@ def test_a_split_brain_is_told() -> None:
     said = rules.details(state, peer="n2", address="a", asynchronous=False, split=True, limit=0)
     assert said["verdict"] == "split-brain"
     said = rules.details(state, peer="n2", address="a", asynchronous=False, split=False, limit=0)
-    assert "stands alone" in said["problem"]
+    assert "does not try to connect" in said["problem"]

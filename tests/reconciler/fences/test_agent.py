@@ -98,8 +98,8 @@ async def test_an_agent_that_only_cuts_a_server_off_is_refused(fake: Fake, kind:
     used = fake.device(program=program)
     test = await used.self_test()
     assert not test.ok
-    assert f"{program} does not switch the power" in test.detail
-    with pytest.raises(FenceError, match="does not switch the power"):
+    assert f"{program} does not control power" in test.detail
+    with pytest.raises(FenceError, match="does not control power"):
         await used.power_off(later())
     assert fake.calls() == []
 
@@ -131,7 +131,7 @@ async def test_a_secret_of_two_lines_is_no_second_option(
 
 async def test_any_other_exit_status_says_nothing(fake: Fake) -> None:
     fake.fault("unknown")
-    with pytest.raises(FenceError, match="status ended with 1"):
+    with pytest.raises(FenceError, match="status exited with code 1"):
         await fake.device().power_off(later())
     assert not (await fake.device().self_test()).ok
 
@@ -143,7 +143,7 @@ async def test_one_that_obeys_nothing_proves_nothing(fake: Fake, monkeypatch) ->
         await fake.device(timeout="120s").power_off(later())
 
 
-@pytest.mark.parametrize("limit", ["timeout", "right to fence"])
+@pytest.mark.parametrize("limit", ["timeout", "permission to fence"])
 async def test_nothing_of_a_hanging_program_is_left(fake: Fake, limit: str) -> None:
     """This includes processes in a session of their own, which could still send a late command."""
     fake.fault("hangs")
@@ -171,7 +171,7 @@ asyncio.run(t.Fake(Path(sys.argv[1]), made=True).device(timeout="60s").power_off
 
 
 def test_an_agent_that_is_killed_takes_its_program_with_it(fake: Fake, tmp_path: Path) -> None:
-    """The agent has lost its right to fence, and nobody else would end the program in time."""
+    """The agent has lost its permission to fence, and nobody else would end the program in time."""
     fake.fault("hangs")
     noted = Path(f"{fake.state}.child")
     with subprocess.Popen([sys.executable, "-c", KILLED, str(tmp_path)]) as killed:
@@ -191,7 +191,7 @@ def _wait(condition: Callable[[], bool]) -> None:
 
 
 async def test_nothing_starts_when_the_right_to_fence_is_over(fake: Fake) -> None:
-    with pytest.raises(FenceError, match="right to fence"):
+    with pytest.raises(FenceError, match="permission to fence"):
         await fake.device().power_off(CLOCK.now() - 0.001)
     assert fake.calls() == ["status []"]
 

@@ -117,7 +117,7 @@ async def test_the_self_test_is_that_of_all() -> None:
     assert (await both(Outlet(OFF), Outlet(OFF)).self_test()).power is OFF
     mixed = await both(Outlet(OFF), Outlet()).self_test()
     assert not mixed.ok
-    assert "outlet 0 already reports off" in mixed.detail
+    assert "outlet 0 already reports power off" in mixed.detail
     dead = Outlet()
     dead.deaf = True
     assert not (await both(Outlet(), dead).self_test()).ok

@@ -109,7 +109,7 @@ async def test_a_boot_that_is_not_to_be_ended_gets_no_pill(disk: Path, server: S
 
 
 async def test_without_an_armed_watchdog_a_pill_proves_nothing(disk: Path, server: Server) -> None:
-    with pytest.raises(FenceError, match="no watchdog promise"):
+    with pytest.raises(FenceError, match="no watchdog settings"):
         await device(disk).power_off(later(), BOOTS)
     server.box.wanted_s = 0
     server.visit()
@@ -141,7 +141,7 @@ async def test_a_promise_that_changed_as_the_pill_was_written_is_not_counted_on(
         write(made, boot_id)
 
     monkeypatch.setattr(poison_pill._Disk, "write_pill", late)
-    with pytest.raises(FenceError, match="changed its promise"):
+    with pytest.raises(FenceError, match="changed its watchdog settings"):
         await device(disk).power_off(later(), BOOTS)
     assert not server.box.pill
 
@@ -165,7 +165,7 @@ async def test_nothing_is_written_when_the_right_to_fence_ends_too_early(
     disk: Path, server: Server
 ) -> None:
     server.visit()
-    with pytest.raises(FenceError, match="the right to fence lasts"):
+    with pytest.raises(FenceError, match="the permission to fence expires in"):
         await device(disk).power_off(later(0.0), BOOTS)
     assert pill(disk) is None
 

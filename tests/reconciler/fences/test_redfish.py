@@ -237,7 +237,7 @@ async def test_a_certificate_of_the_given_authority_is_trusted(bmc: Bmc) -> None
 
 
 async def test_nothing_leaves_when_the_right_to_fence_is_over(bmc: Bmc) -> None:
-    with pytest.raises(FenceError, match="right to fence"):
+    with pytest.raises(FenceError, match="permission to fence"):
         await device(bmc).power_off(CLOCK.now() - 0.001)
     assert bmc.commands == []
 

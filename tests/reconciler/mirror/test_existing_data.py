@@ -73,7 +73,7 @@ def test_a_disk_that_returns_during_the_copy_to_its_replacement_gets_everything(
     ("found", "reason"),
     [
         ({"file_systems": ((0, 256 << 20),)}, "volume b would begin inside an existing file"),
-        ({"disk": "/var/lib/other.img"}, "its engine uses /var/lib/other.img"),
+        ({"disk": "/var/lib/other.img"}, "the mirror engine uses /var/lib/other.img"),
     ],
 )
 async def test_a_disk_that_does_not_fit_the_spec_is_not_formatted(

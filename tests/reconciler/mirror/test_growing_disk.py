@@ -73,7 +73,7 @@ def reasons(driver: BoundDriver) -> list[str]:
 async def test_it_grows_while_it_is_used_once_the_other_side_has(host: MemoryHost) -> None:
     driver = await running(host, connected=True, peer_size=OLD)
     await until(lambda: bool(reasons(driver)))
-    assert reasons(driver) == ["n2 has 256MiB so far, and must first grow to 512MiB"]
+    assert reasons(driver) == ["the disk on n2 has 256MiB, and must first grow to 512MiB"]
     assert host.mirrors.headers["data"].size == OLD
     host.mirrors.details["peer_size"] = NEW
     await until(lambda: ("/srv/data", NEW) in host.volumes.grown)

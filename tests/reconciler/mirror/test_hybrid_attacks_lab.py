@@ -1,6 +1,6 @@
 """A hybrid disk under several faults at once. A fifth server keeps the store's majority.
 
-After each attack, both roles are filled, both sides are in sync, and no acknowledged row is
+After each attack, both roles are filled, both sides of the mirror are in sync, and no acknowledged row is
 missing.
 """
 
@@ -92,7 +92,9 @@ def attacked(hybrid: HybridLab, attack: Callable[[str, str], None], what: str) -
     attack(owner, follows)
     hybrid.counted(counter)
     back(*NODES)
-    eventually(lambda: is_whole(hybrid), f"both sides are in sync after: {what}", WAIT_S)
+    eventually(
+        lambda: is_whole(hybrid), f"both sides of the mirror are in sync after: {what}", WAIT_S
+    )
     hybrid.has_everything(roles(hybrid)[0])
 
 
@@ -146,7 +148,7 @@ def test_an_asynchronous_one_keeps_a_prefix(tmp_path: Path) -> None:
         hybrid.counted(counter)
         hybrid.runs_on("db", "n2")
         hybrid.has_everything("n2")
-        eventually(lambda: is_whole(hybrid), "both sides are in sync", WAIT_S)
+        eventually(lambda: is_whole(hybrid), "both sides of the mirror are in sync", WAIT_S)
         back("n1")
         # Between server groups, the last rows may be missing, but none before them.
         clusterctl("drain", "server/n1")
@@ -159,7 +161,7 @@ def test_an_asynchronous_one_keeps_a_prefix(tmp_path: Path) -> None:
         # A planned move loses no row.
         clusterctl("undrain", "server/n1")
         back("n2")
-        eventually(lambda: is_whole(hybrid), "both sides are in sync", WAIT_S)
+        eventually(lambda: is_whole(hybrid), "both sides of the mirror are in sync", WAIT_S)
         owner, follows = roles(hybrid)
         counter = hybrid.count(owner)
         clusterctl("move", "group/db", "--to", follows)

@@ -183,7 +183,9 @@ async def test_without_a_place_for_the_new_one_nothing_is_mounted_by_halves(
     behind = await stopped(host)
     host.mirrors.details = {"connected": True, "peer_size": behind}
     driver = driver_with(host, "more", MORE)
-    with pytest.raises(ResourceError, match=f"volume more begins at byte {behind}, the mirror has"):
+    with pytest.raises(
+        ResourceError, match=f"volume more begins at byte {behind}, but the mirror has only"
+    ):
         await driver.activate(permit(6))
     assert host.volumes.mounts == {}
     assert isinstance(driver.place.events, Recorder)

@@ -77,7 +77,7 @@ async def test_a_disk_that_changes_what_it_holds_is_a_fault(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(os, "preadv", lambda _, views, at: len(views[0]))
-    with pytest.raises(OSError, match="not what was written"):
+    with pytest.raises(OSError, match="differs from what was written"):
         disk.write({"path": str(tmp_path / "probe"), "bytes": 4096, "full_is_fault": True})
 
 

@@ -68,7 +68,7 @@ def following(header: Header = HEADER, **details: Any) -> EngineView:
 
 OK, WARNING, FAULT = (True, False), (True, True), (False, False)
 CASES = [
-    (serving(), OK, "both sides are in sync"),
+    (serving(), OK, "both sides of the mirror are in sync"),
     (serving(stage="joining"), WARNING, "is resynchronising"),
     (serving(stage="alone", bytes_to_copy=3 << 20), WARNING, "3.0 MiB are left"),
     (serving(stage="alone", connected=False, problem="10.0.0.2: refused"), None, "10.0.0.2"),
@@ -80,8 +80,8 @@ CASES = [
     (serving(over="the disk cannot be written"), FAULT, "cannot be written"),
     (serving(suspended=True), FAULT, "until the store records"),
     (following(), OK, "is the secondary"),
-    (following(connected=False), None, "no primary"),
-    (following(replace(HEADER, consistent=False)), WARNING, "this side is resynchronising"),
+    (following(connected=False), None, "not connected to a primary"),
+    (following(replace(HEADER, consistent=False)), WARNING, "this copy is resynchronising"),
     (following(replace(HEADER, isolated=True)), None, "isolated"),
 ]
 
@@ -108,9 +108,9 @@ FOUND = {"ended": "done", "different": [0, 1 << 20], "repair": False}
         (FOUND, "none", 0, "clusterctl mirror resync data --checksum"),
         (FOUND, "checksum", 1, "2 different parts: the differing blocks are copied again"),
         (FOUND | {"different": 1}, "checksum", 1, "1 different part:"),
-        (FOUND | {"different": []}, "checksum", 0, "both sides are in sync"),
-        (FOUND | {"ended": ""}, "checksum", 0, "both sides are in sync"),
-        (FOUND | {"repair": True}, "checksum", 0, "both sides are in sync"),
+        (FOUND | {"different": []}, "checksum", 0, "both sides of the mirror are in sync"),
+        (FOUND | {"ended": ""}, "checksum", 0, "both sides of the mirror are in sync"),
+        (FOUND | {"repair": True}, "checksum", 0, "both sides of the mirror are in sync"),
     ],
 )
 async def test_what_a_comparison_found_is_copied_where_the_spec_says_so(
@@ -148,7 +148,7 @@ async def test_without_an_engine_it_is_a_fault_where_one_must_be() -> None:
     always = Hybrid.model_validate({**COMMON, "timing": "always"})
     sample = await always.sample(site(None, HYBRID))
     assert sample.healthy
-    assert "not the current server" in sample.reason
+    assert "not assigned to this server" in sample.reason
 
 
 @pytest.mark.parametrize(
@@ -182,7 +182,7 @@ async def test_what_cannot_be_asked_is_not_known() -> None:
     monitor = MirrorConnect.model_validate(COMMON)
     sample = await monitor.sample(site(serving(), DISK, Echoes(unknown=True)))
     assert sample.healthy is None
-    with pytest.raises(ProbeUnavailable, match="no engine on this server reports"):
+    with pytest.raises(ProbeUnavailable, match="no mirror engine on this server reports"):
         await monitor.sample(site(None))
 
 
@@ -190,8 +190,8 @@ async def test_who_has_no_side_of_a_hybrid_disk_now_has_no_ways() -> None:
     always = MirrorConnect.model_validate({**COMMON, "timing": "always"})
     sample = await always.sample(site(None, HYBRID))
     assert sample.healthy
-    assert "not the current server" in sample.reason
-    with pytest.raises(ProbeUnavailable, match="no engine on this server reports"):
+    assert "not assigned to this server" in sample.reason
+    with pytest.raises(ProbeUnavailable, match="no mirror engine on this server reports"):
         await always.sample(site(None))
 
 

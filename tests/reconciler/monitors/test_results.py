@@ -25,7 +25,7 @@ HTTP = {"type": "http", "url": "http://127.0.0.1/"}
         (DATABASE | {"onResult": {"full": "failvoer"}}, "did you mean 'failover'"),
         (DATABASE | {"table": "a; DROP TABLE b"}, "is not TABLE or SCHEMA.TABLE"),
         (DATABASE | {"password": "plain"}, "expected a mapping, found text"),
-        (DATABASE | {"addresses": ["db:5432"]}, "write no port here"),
+        (DATABASE | {"addresses": ["db:5432"]}, "omit any port"),
         (DATABASE | {"addresses": ["10.0.0.300"]}, "neither an address nor a host name"),
         (DATABASE | {"addresses": ["10.0.0.1/24"]}, "group/NAME"),
         (DATABASE | {"addresses": ["10.0.0.1"]}, "without TLS"),
@@ -41,7 +41,7 @@ HTTP = {"type": "http", "url": "http://127.0.0.1/"}
         ({"type": "link", "interface": "../x"}, "not the name of an interface"),
         ({"type": "process-name", "name": "/usr/sbin/nginx"}, "without its directory: 'nginx'"),
         ({"type": "multi", "monitors": ["a"], "failAt": 2}, "at most 1"),
-        ({"type": "websphere", "profile": "/p", "applicationServer": "-all"}, "begins with -"),
+        ({"type": "websphere", "profile": "/p", "applicationServer": "-all"}, "begin with -"),
         ({"type": "antivirus", "product": "officescan"}, "names of its processes"),
     ],
 )

@@ -40,9 +40,9 @@ async def test_only_a_sign_of_life_shows_that_a_guest_hangs() -> None:
 async def test_a_paused_or_ended_machine_is_not_healthy() -> None:
     where, host = await site()
     host.virtual_machines.set("mail", "paused")
-    assert (await monitor().sample(where)).reason == "the machine is paused"
+    assert (await monitor().sample(where)).reason == "the virtual machine is paused"
     host.wipe()
-    assert (await monitor().sample(where)).reason == "the machine is not there"
+    assert (await monitor().sample(where)).reason == "the virtual machine is not running"
 
 
 async def test_another_resource_says_nothing() -> None:

@@ -126,6 +126,8 @@ async def test_drbd_that_was_promoted_by_hand_is_found(primary: bool) -> None:
     fields += "mountPoint: /srv/db, port: 7801"
     driver = driver_of(resource_from(_document(fields)), host)
     expected = (
-        Stray("DRBD is primary there", certain=False, likely=True, named=True) if primary else None
+        Stray("DRBD was made primary by hand", certain=False, likely=True, named=True)
+        if primary
+        else None
     )
     assert await driver.spec.find_stray(driver.place) == expected

@@ -156,9 +156,9 @@ async def test_a_disk_that_is_in_use_by_somebody_else_is_not_touched(
     host: MemoryHost, serving: BoundDriver
 ) -> None:
     host.disks.view = DiskView("", taken=True)
-    with pytest.raises(ResourceError, match="in use on this server by somebody else"):
+    with pytest.raises(ResourceError, match="in use on this server outside cluster control"):
         await serving.prepare()
-    with pytest.raises(ResourceError, match="in use on this server by somebody else"):
+    with pytest.raises(ResourceError, match="in use on this server outside cluster control"):
         await serving.activate(permit(2))
     assert not host.mirrors.running
 

@@ -289,7 +289,7 @@ async def test_it_is_not_started_beside_one_that_runs_elsewhere(
     driver: BoundDriver, host: MemoryHost
 ) -> None:
     driver.place = replace(driver.place, elsewhere=lambda: Elsewhere(runs=("n2",)))
-    with pytest.raises(ResourceError, match=r"it runs on n2 already.* clusterctl move web --to n2"):
+    with pytest.raises(ResourceError, match=r"already runs on n2.* clusterctl move web --to n2"):
         await driver.activate(permit())
     assert host.traces() == ()
 

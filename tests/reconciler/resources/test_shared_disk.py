@@ -82,7 +82,7 @@ def test_only_a_reservation_lets_a_group_accept_time_as_a_proof() -> None:
     [
         (DiskView("", ("line 3 of /etc/fstab mounts it",)), "line 3 of /etc/fstab"),
         (DiskView("", ("it is part of dm-0",)), "part of dm-0"),
-        (DiskView("", taken=True), "in use on this server by somebody else"),
+        (DiskView("", taken=True), "in use on this server outside cluster control"),
     ],
 )
 async def test_a_disk_that_this_server_uses_otherwise_is_refused(
@@ -134,7 +134,7 @@ async def test_a_lost_reservation_and_a_read_only_file_system_are_failures() -> 
     host.volumes.read_only = False
     host.disks.holders[DEVICE] = ("data", 5)
     found = await driver.observe()
-    assert (found.state, found.reason) == (ResourceState.FAILED, "its reservation is gone")
+    assert (found.state, found.reason) == (ResourceState.FAILED, "the reservation was lost")
     assert not found.is_writable
     await driver.deactivate(4)
     assert host.disks.holders == {DEVICE: ("data", 5)}, "the new owner's reservation stays"

@@ -44,7 +44,7 @@ async def test_a_start_of_an_older_epoch_leaves_the_newer_one_alone() -> None:
     host = MemoryHost()
     driver = driver_of(disk(), host)
     await driver.activate(permit(9))
-    with pytest.raises(ResourceError, match="held at the newer epoch 9") as refused:
+    with pytest.raises(ResourceError, match="in use at the newer epoch 9") as refused:
         await driver.activate(permit(3))
     assert not refused.value.retry
     assert host.volumes.mounts == {"/srv/data": DEVICE}

@@ -295,7 +295,7 @@ class MemoryDisks:
 
     async def reserved(self, device: str, resource: str, epoch: int) -> str:
         await asyncio.sleep(0)
-        return "" if self.holders.get(device) == (resource, epoch) else "its reservation is gone"
+        return "" if self.holders.get(device) == (resource, epoch) else "the reservation was lost"
 
     async def hold(self, device: str, resource: str, permit: Permit) -> str:
         permit.check()

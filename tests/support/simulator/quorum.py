@@ -154,7 +154,7 @@ class SimPill:
         await self._clock.sleep(LISTEN_S)
         if now["boot_id"] == boot_id:
             if any(now[term] != promise[term] for term in ("watchdog_s", "patience_s")):
-                raise FenceError(f"{self._victim} changed its promise meanwhile")
+                raise FenceError(f"{self._victim} changed its watchdog settings")
             if self._promise() != now:
                 raise FenceError(f"{self._victim} still writes, although it must be over")
         return PowerOffReport(PowerState.ON, PowerState.OFF, None, 10.0, boot_id)
@@ -170,10 +170,10 @@ class SimPill:
         raise FenceError("a poison pill cannot tell whether the power is on")
 
     async def power_on(self) -> None:
-        raise FenceError("a poison pill cannot switch a server on")
+        raise FenceError("a poison pill cannot power a server on")
 
     async def power_cycle(self) -> None:
-        raise FenceError("a poison pill cannot switch a server on")
+        raise FenceError("a poison pill cannot power a server on")
 
     async def identify(self, seconds: int) -> None:
         raise FenceError("a disk has no locator LED")

@@ -82,7 +82,7 @@ def test_it_outlives_a_daemon_that_hangs_and_its_agent(lab: LabUnderTest) -> Non
     before = qemu(lab, "n1")
     signal = ("systemctl", "kill", "--kill-who=main", "libvirtd", "--signal")
     lab.output("n1", *signal, "STOP")
-    until_said("its QEMU is still running; libvirt does not answer")
+    until_said("QEMU is still running; libvirt does not answer")
     lab.output("n1", *signal, "KILL")
     until_on(mail="n1")
     started = len(events("group_online"))
@@ -102,7 +102,7 @@ def test_a_migration_by_hand_boots_no_second_guest(lab: LabUnderTest) -> None:
     by_hand = ("virsh", "migrate", "--live", "--p2p", "--tunnelled", "mail")
     lab.output("n1", *by_hand, "qemu+tls://n2/system")
     before = qemu(lab, "n2")
-    until_said("somebody has migrated it away")
+    until_said("the virtual machine was migrated away manually")
     assert state(lab, "n1") == "shut off"
     move("n2")
     assert qemu(lab, "n2") == before
@@ -111,7 +111,9 @@ def test_a_migration_by_hand_boots_no_second_guest(lab: LabUnderTest) -> None:
 def test_a_copy_that_takes_too_long_ends_with_a_shutdown_and_a_boot(lab: LabUnderTest) -> None:
     apply(lab, machine(bandwidth="1MiB", timeout="8s"))
     move("n1")
-    assert events("resource_not_migrated")[-1]["reason"] == "the copy took longer than 8 s"
+    assert (
+        events("resource_not_migrated")[-1]["reason"] == "the live migration took longer than 8 s"
+    )
     assert "power button" in lab.output("n2", "cat", "/var/log/mail.console")
     assert (state(lab, "n1"), state(lab, "n2")) == ("running", "shut off")
 
@@ -119,9 +121,9 @@ def test_a_copy_that_takes_too_long_ends_with_a_shutdown_and_a_boot(lab: LabUnde
 @pytest.mark.parametrize(
     ("command", "reason"),
     [
-        ("virsh suspend mail", "the machine is paused"),
-        ("virsh destroy mail", "it was shut down from inside or by hand"),
-        ("kill -9 $(cat /run/libvirt/qemu/mail.pid)", "its QEMU or its guest has crashed"),
+        ("virsh suspend mail", "the virtual machine is paused"),
+        ("virsh destroy mail", "the guest shut down, or was stopped manually"),
+        ("kill -9 $(cat /run/libvirt/qemu/mail.pid)", "QEMU or the guest has crashed"),
     ],
 )
 def test_a_change_by_hand_is_put_right(lab: LabUnderTest, command: str, reason: str) -> None:

@@ -102,7 +102,7 @@ async def test_a_killed_runner_is_a_failed_resource_that_can_be_stopped(
     await asyncio.wait_for(driver.changed(), 15)
     observed = await driver.observe()
     assert observed.state in (ResourceState.PARTIAL, ResourceState.FAILED)
-    assert "runner died" in observed.reason
+    assert "supervisor died" in observed.reason
     await driver.deactivate(1)
     assert (await driver.observe()).state is ResourceState.INACTIVE
 

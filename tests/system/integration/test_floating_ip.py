@@ -192,8 +192,8 @@ async def test_an_address_made_by_hand_is_neither_taken_over_nor_removed(
     driver = driver_of(floating(address), host)
     observed = await driver.observe()
     assert observed.state is ResourceState.INACTIVE
-    assert "somebody else" in observed.reason
-    with pytest.raises(ResourceError, match="somebody else"):
+    assert "outside the cluster" in observed.reason
+    with pytest.raises(ResourceError, match="outside the cluster"):
         await driver.activate(permit())
     await driver.deactivate(9)
     assert any(one.startswith(address + "/") for one in carried(wire.here))

@@ -162,7 +162,7 @@ async def test_an_off_server_is_read_twice_and_reported_as_it_is(machine: Machin
 
 
 async def test_no_command_leaves_after_the_right_to_fence_ended(machine: Machine) -> None:
-    with pytest.raises(FenceError, match="right to fence ended"):
+    with pytest.raises(FenceError, match="permission to fence expired"):
         await machine.device().power_off(time.monotonic())
     assert machine.is_running()
 

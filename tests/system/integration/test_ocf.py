@@ -107,7 +107,7 @@ async def test_what_ends_behind_our_back_is_noticed_by_the_monitor(
     (tmp_path / "up").unlink()
     while (observed := await driver.observe()).state is not ResourceState.FAILED:
         await driver.changed()
-    assert "it does not run" in observed.reason
+    assert "the resource is not running" in observed.reason
 
 
 async def test_a_start_that_hangs_is_killed_with_all_its_children(

@@ -173,7 +173,9 @@ async def test_a_stop_interrupted_by_the_agent_s_end_begins_anew(build: Build) -
 async def test_a_stop_that_fails_or_hangs_is_no_stop(build: Build) -> None:
     driver = build(start="true", stop="test -e ok || { echo busy; exit 1; }")
     await driver.activate(permit(1))
-    with pytest.raises(ResourceError, match="its stop script: exit code 1; its last words: busy"):
+    with pytest.raises(
+        ResourceError, match="the stop script failed: exit code 1; its last words: busy"
+    ):
         await driver.deactivate(1)
     assert (await driver.observe()).state is ResourceState.ACTIVE
     (build.directory / "ok").touch()
@@ -210,7 +212,7 @@ async def test_the_status_script_knows_better(build: Build) -> None:
     assert (await driver.observe()).state is ResourceState.ACTIVE
     (build.directory / "runs").unlink()
     observed = await driver.observe()
-    assert (observed.state, "does not run" in observed.reason) == (ResourceState.FAILED, True)
+    assert (observed.state, "as stopped" in observed.reason) == (ResourceState.FAILED, True)
     (build.directory / "odd").touch()
     assert (await driver.observe()).state is ResourceState.UNKNOWN
     (build.directory / "odd").unlink()
@@ -297,7 +299,7 @@ async def test_a_stop_that_fails_on_what_may_run_has_failed(build: Build) -> Non
     driver = build(start="true", stop="[ -e mended ] || exit 1", status='exit "$(cat answer)"')
     await driver.activate(permit())
     (build.directory / "answer").write_text("7")
-    with pytest.raises(ResourceError, match="its stop script: exit code 1"):
+    with pytest.raises(ResourceError, match="the stop script failed: exit code 1"):
         await driver.deactivate(1)
     (build.directory / "mended").touch()
 

@@ -196,7 +196,7 @@ async def test_swap_and_lvm_and_fstab_are_refused(
 ) -> None:
     driver = driver_of(resource(tmp_path, device), host)
     run("mkswap", device)
-    with pytest.raises(ResourceError, match="it is swap space"):
+    with pytest.raises(ResourceError, match="the device is used as swap space"):
         await driver.activate(permit())
     overwrite(device, 512, b"LABELONE" + bytes(16) + b"LVM2 001" + bytes(480))
     with pytest.raises(ResourceError, match="a physical volume of LVM"):
@@ -233,7 +233,7 @@ async def test_a_file_that_is_mounted_still_is_not_mounted_again(
 
 async def test_a_device_that_is_not_there(tmp_path: Path, host: LinuxHost) -> None:
     driver = driver_of(resource(tmp_path, "/dev/disk/by-id/nobody"), host)
-    with pytest.raises(ResourceError, match="is not there"):
+    with pytest.raises(ResourceError, match="does not exist"):
         await driver.activate(permit())
     await driver.deactivate(1)
     assert (await driver.observe()).state is ResourceState.INACTIVE

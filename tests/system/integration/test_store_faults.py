@@ -177,7 +177,7 @@ async def test_a_full_store_says_so_although_it_answers(
             await store.keep_alive(lease.lease)
             with pytest.raises(Unavailable, match="space exceeded"):
                 await store.commit(Transaction((), (Put(fresh(), b"1"),)))
-            assert any("takes no writes" in member.alarm for member in await store.members())
+            assert any("accepts no writes" in member.alarm for member in await store.members())
     await store.commit(Transaction((), (Put(fresh(), b"1"),)))
 
 

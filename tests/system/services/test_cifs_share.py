@@ -90,7 +90,10 @@ async def test_a_start_that_cannot_work_says_why(bed: Bed) -> None:
     for more, reason in (
         ({"listen": [THERE]}, "not an address of n1"),
         ({"stateDirectory": f"{bed.directory}/broken"}, "smbd exited with code 1"),
-        ({"users": {"nosuchuser": {"file": f"{bed.directory}/password"}}}, "gets no account"),
+        (
+            {"users": {"nosuchuser": {"file": f"{bed.directory}/password"}}},
+            "no Samba account could be created",
+        ),
         ({"users": {"daemon": {"file": f"{bed.directory}/none"}}}, "cannot read the secret"),
     ):
         driver = shares(bed, **more)

@@ -106,7 +106,7 @@ async def test_a_start_that_nobody_would_reach_says_why_and_leaves_nothing(bed: 
     assert ADDRESS not in bed.here.run("ip", "address")
 
     bed.here.run("ip", "address", "add", ADDRESS, "dev", "lo")
-    with pytest.raises(ResourceError, match="somebody else"):
+    with pytest.raises(ResourceError, match="outside the cluster"):
         await driver.activate(permit())
     await driver.deactivate(1)
     assert ADDRESS in bed.here.run("ip", "address")

@@ -46,7 +46,7 @@ class Bad:
 BAD = {
     "consistency": Bad("Group/web", GROUP, "n2", "n9", "servers=[n1, n9]", "no Server 'n9'"),
     "volumes": Bad("Resource/data", DATA, "64MiB", "32MiB", "size=32MiB", "shrink"),
-    "settings": Bad("Resource/web-ip", ADDRESS, "/24", "/8", "address=10.77.2.100/8", "neighbours"),
+    "settings": Bad("Resource/web-ip", ADDRESS, "/24", "/8", "address=10.77.2.100/8", "/8 local"),
     "notifiers": Bad("Listener/more", LISTENER, "7480", "2379", "port=2379", "to the store"),
     "devices": Bad("Resource/data", DATA, "/srv/data", "/srv/b", "mountPoint=/srv/b", "/etc/fstab"),
     "engines": Bad(
