@@ -579,6 +579,10 @@ class Registry:
             "fence": self._fences,
         }
 
+    def fence_device(self, level: Mapping[str, Any], clock: Clock) -> FenceDevice:
+        """Return the fence device of one `fencing.levels` entry."""
+        return self.fence_settings(level).device(clock)
+
     @classmethod
     def discover(cls) -> Self:
         """Return the registry of this installation. Nothing is imported until it is needed."""

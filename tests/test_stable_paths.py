@@ -43,6 +43,20 @@ IMPORTED_BY_TYPES = (
     "specs.resource",
     "specs.scalars",
 )
+# Released names that the project itself no longer uses.
+RELEASED_NAMES = {
+    "reconciler.adapters.linux.disks": "LinuxDisks.resting_mirror",
+    "reconciler.plugin": "Registry.fence_device",
+    "reconciler.ports.disks": "RestingMirror",
+    "reconciler.ports.peers": "PathView PeerView",
+    "reconciler.resources.floating_ip": "SHORTEST_PAUSE_S SUBNET_PATIENCE_S",
+    "reconciler.resources.job": "LOOK_S LONGEST_SLEEP_S",
+    "reconciler.resources.mirror_disk": "LOOK_EVERY_S ANEW_S",
+    "reconciler.resources.nas_mount": "LOOK_EVERY_S",
+    "reconciler.resources.ocf": "SHORTEST_INTERVAL_S LOOK_AGAIN_S",
+    "reconciler.resources.service": "LOOK_EVERY_S GRACE_SHARE",
+    "reconciler.resources.virtual_ip": "FIRST_PAUSE_S LONGEST_PAUSE_S",
+}
 
 
 def runs_as_program(source: str) -> bool:
@@ -61,6 +75,12 @@ def test_a_program_can_be_started_with_dash_m(name: str) -> None:
 @pytest.mark.parametrize("name", IMPORTED_BY_TYPES)
 def test_a_module_for_types_can_be_imported(name: str) -> None:
     assert importlib.import_module(name).__name__ == name
+
+
+@pytest.mark.parametrize("module", RELEASED_NAMES)
+def test_a_released_name_still_resolves(module: str) -> None:
+    for name in RELEASED_NAMES[module].split():
+        assert pkgutil.resolve_name(f"{module}:{name}") is not None
 
 
 @pytest.mark.parametrize("name", ["clusterctl.__main__:main", "reconciler.agent:main"])

@@ -61,6 +61,9 @@ class IdleMirror:
     to_copy: int = 0
 
 
+RestingMirror = IdleMirror  # released name
+
+
 class Disks(Protocol):
     """Inspects shared disks and manages their reservations.
 

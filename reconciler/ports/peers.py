@@ -3,7 +3,9 @@
 from collections.abc import Sequence
 from typing import Protocol
 
-from reconciler.decide.hearing import PeersView
+from reconciler.decide.hearing import PathView, PeersView, PeerView
+
+__all__ = ["PathView", "PeerView", "Peers", "PeersView"]
 
 
 class Peers(Protocol):

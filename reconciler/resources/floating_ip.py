@@ -37,6 +37,7 @@ MIN_INTERVAL_S = 0.05
 """Minimum interval between announcements, however often a link goes up and down."""
 
 SUBNET_TIMEOUT_S = 5.0
+SHORTEST_PAUSE_S, SUBNET_PATIENCE_S = MIN_INTERVAL_S, SUBNET_TIMEOUT_S  # released names
 """Seconds to wait until an interface has the address's subnet.
 
 A server has no addresses for a moment while its network restarts.

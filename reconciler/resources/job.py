@@ -33,6 +33,7 @@ from specs.schedule import Schedule
 
 POLL_INTERVAL_S = 1.0
 MAX_SLEEP_S = 30.0
+LOOK_S, LONGEST_SLEEP_S = POLL_INTERVAL_S, MAX_SLEEP_S  # released names
 """The longest sleep before the scheduler reads the clock again.
 
 The wall clock may be adjusted while a job waits for its next scheduled time.

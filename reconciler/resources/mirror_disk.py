@@ -28,6 +28,7 @@ from specs.scalars import Name
 
 POLL_INTERVAL_S = 2.0
 RETRY_S = 60.0
+LOOK_EVERY_S, ANEW_S = POLL_INTERVAL_S, RETRY_S  # released names
 """Seconds to wait before a mirror side is started again after its disk has failed."""
 
 _DRBD = (

@@ -35,6 +35,7 @@ from specs.resource import ResourceSpec, Use
 
 CONNECT_S = 3.0
 POLL_INTERVAL_S = 10.0
+LOOK_EVERY_S = POLL_INTERVAL_S  # released name
 _SOURCES = {
     "nfs": (r"(?:\[([^\]]+)\]|([^:/\s]+)):/.*", "SERVER:/PATH", 2049),
     "cifs": (r"//(?:\[([^\]]+)\]|([^/\s]+))/.+", "//SERVER/SHARE", 445),

@@ -62,6 +62,7 @@ timeout from its metadata.
 
 GRACE_SHARE = 0.1
 RECHECK_S = 0.5
+SHORTEST_INTERVAL_S, LOOK_AGAIN_S = MIN_INTERVAL_S, RECHECK_S  # released names
 
 _LEVELS: dict[str, int] = {
     **dict.fromkeys(("IPaddr", "IPaddr2", "IPsrcaddr", "IPv6addr", "Route"), StartLevel.ADDRESS),

@@ -48,6 +48,7 @@ PAUSE_S = 600.0
 """How long a service that somebody stopped is left alone with `byHand: pause`."""
 
 POLL_INTERVAL_S = 10.0
+LOOK_EVERY_S, GRACE_SHARE = POLL_INTERVAL_S, 0.6  # released names
 """Polling interval for the service of a group that runs elsewhere. Changes also trigger a check."""
 
 UNIT_DIRECTORIES = (

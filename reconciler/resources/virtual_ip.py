@@ -24,6 +24,7 @@ from specs.scalars import Duration, parse_address
 
 SOCKETS = {"bird": "/run/bird/bird.ctl", "frr": "/run/frr"}
 FIRST_BACKOFF_S, MAX_BACKOFF_S = 0.005, 0.2
+FIRST_PAUSE_S, LONGEST_PAUSE_S = FIRST_BACKOFF_S, MAX_BACKOFF_S  # released names
 
 
 class VirtualIp(ResourceType):

@@ -79,6 +79,8 @@ class LinuxDisks:
         except (TypeError, ValueError) as error:
             raise HostError(f"{disk}: {error}") from error
 
+    resting_mirror = idle_mirror  # released name
+
     async def reserve(self, device: str, resource: str, permit: Permit) -> str:
         permit.check()
         said = await self._ask("take", device, self._named(resource), str(permit.epoch))
