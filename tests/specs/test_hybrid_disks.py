@@ -89,7 +89,7 @@ def test_a_name_that_leaves_no_room_is_told() -> None:
     long = "a" * 60
     code, path, message = told(LEFT, RIGHT, group(long), disk(group=long))
     assert (code, path) == ("E0307", "spec.group")
-    assert "at most 55" in message
+    assert "limits this name to 55 characters" in message
 
 
 def test_what_the_cluster_sets_is_not_for_specs() -> None:

@@ -120,7 +120,7 @@ def test_a_dead_man_within_the_tolerance_is_refused() -> None:
 def test_the_advice_for_a_long_watchdog_keeps_the_tolerance() -> None:
     problem = only(checked(*with_watchdog("9s", "profile: default")))
     assert "timeout can be 8s at most" in problem.message
-    assert "with stallTolerance: 4s beside it" in problem.message
+    assert "and also set stallTolerance: 4s" in problem.message
 
 
 def test_a_watchdog_that_fits_is_taken() -> None:
