@@ -45,6 +45,7 @@ from reconciler.adapters.linux.vocabulary import describe_vocabulary
 from reconciler.adapters.peers.pulse_peers import PulsePeers
 from reconciler.adapters.power import RegisteredPower
 from reconciler.adapters.ticks import until_tick
+from reconciler.agent_types import AgentTypes
 from reconciler.binding import LeftoverDriver, bind
 from reconciler.config import DEFAULT_CONFIG, AgentConfig, load_config
 from reconciler.config_sync.archive import ConfigArchive
@@ -54,6 +55,7 @@ from reconciler.decide.local.circumstances import circumstances
 from reconciler.decide.local.elsewhere import elsewhere
 from reconciler.decide.records import Phase, Record
 from reconciler.decide.snapshot import Specs
+from reconciler.extension_guards import as_value_error
 from reconciler.loops.agent_loops import AgentLoops, AgentPorts
 from reconciler.loops.agent_metadata import AgentMetadataLoop
 from reconciler.loops.consents import StoreConsents
@@ -116,6 +118,7 @@ class Agent:
         self.registry = installed()
         config.state_directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         config.run_directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        self.types = AgentTypes(self.registry, config.state_directory / "extensions.json")
         self.events = Journal(
             config.server, self.keys, self.clock, config.state_directory / "events.jsonl"
         )
@@ -167,7 +170,14 @@ class Agent:
     def _ports(self) -> AgentPorts:
         return AgentPorts(
             version=VERSION,
-            specs=RepositorySpecs(self.store, self.keys, self.clock, self.events, self._read_head),
+            specs=RepositorySpecs(
+                self.store,
+                self.keys,
+                self.clock,
+                self.events,
+                self._read_head,
+                self.state.refuse_specs,
+            ),
             on_specs=self._use_specs,
             make_driver=self._driver,
             read_resource=self._read_resource,
@@ -277,7 +287,8 @@ class Agent:
         except RepositoryError as error:  # garbage-collected while we read, or only partly written
             raise Unavailable(str(error)) from error
         # Thousands of objects take seconds to parse: challenges must be answered meanwhile.
-        return stored.revision, await asyncio.to_thread(load_stored, stored, self.registry)
+        with as_value_error():
+            return stored.revision, await asyncio.to_thread(load_stored, stored, self.types)
 
     def _driver(self, resource: Resource) -> Driver:
         if not isinstance(resource.spec, ResourceType):
@@ -352,7 +363,7 @@ class Agent:
     async def _sample(self, monitor: Monitor, specs: Specs) -> Sample:
         """Run one probe of a monitor; see `loops.monitors.TakeSample`."""
         if not isinstance(monitor.spec, MonitorType):
-            raise ProbeUnavailable(f"monitor type {monitor.spec.type!r} is not installed")
+            raise ProbeUnavailable(self.types.problem("monitor", monitor.spec.type))
         name, server = monitor.metadata.name, self.config.server
         groups = specs.server_groups.items()
         within = tuple(group for group, found in groups if server in found.spec.servers)
@@ -385,7 +396,8 @@ class Agent:
         model = self.registry.resource_model(str(spec.get("type")))
         if model is None:
             raise ValueError(f"a saved resource has the unknown type {spec.get('type')!r}")
-        return Resource.model_validate({**dumped, "spec": model.model_validate(spec)})
+        with as_value_error():
+            return Resource.model_validate({**dumped, "spec": model.model_validate(spec)})
 
 
 async def _main(config: AgentConfig, path: Path) -> int:

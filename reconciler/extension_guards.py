@@ -4,9 +4,10 @@ Such an exception must not end the agent, and must never count as success or as 
 """
 
 import inspect
+import sys
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
-from functools import wraps
+from functools import cached_property, wraps
 from traceback import extract_tb
 from typing import Any, cast
 
@@ -23,6 +24,7 @@ from reconciler.ports.power import (
     WatchableDevice,
     always,
 )
+from specs.errors import SpecErrors
 
 _EXPECTED: dict[str, tuple[type[Exception], ...]] = {
     "observe": (HostError, TimeoutError),
@@ -39,6 +41,12 @@ _EXPECTED: dict[str, tuple[type[Exception], ...]] = {
     "stop_limit": (),
 }
 """The guarded methods of a resource type, each with the exceptions that its callers handle."""
+
+_CAUTIOUS: dict[str, Callable[[str], object]] = {
+    "one_writer": lambda _: True,
+    "refusals": lambda error: iter([(("spec", "type"), error)]),
+}
+"""Fallback results for the synchronous members whose default would skip a safety check."""
 
 _FALLBACKS: dict[str, Callable[[Any], object]] = {
     "refresh_observation": lambda _: False,
@@ -76,13 +84,101 @@ def _guarded(name: str, method: Callable[..., Awaitable[Any]]) -> Callable[..., 
             text = f"{method.__qualname__} raised {described(error)}"
             if name not in _FALLBACKS:
                 raise HostError(text) from error
-            import structlog  # Imported here, because the command line does not need it.
-
-            structlog.get_logger().warning("extension_raised", error=text)
+            _warn(text)
             return _FALLBACKS[name](spec)
 
     vars(call)["is_guarded"] = True
     return call
+
+
+def guard_overrides(model: type[Any], base: type[Any], *, is_fence: bool) -> None:
+    """Wrap every other public method and property of `base` that the extension overrides."""
+    ours = (one for one in base.__mro__ if one.__module__.startswith(("reconciler.", "specs.")))
+    for name in {name for one in ours for name in vars(one) if not name.startswith("_")}:
+        default = _function_of(inspect.getattr_static(base, name))
+        member = inspect.getattr_static(model, name, None)
+        own = _function_of(member)
+        if default is None or own is None or own is default or hasattr(own, "is_guarded"):
+            continue
+        if inspect.iscoroutinefunction(default):
+            call = _without_exit(own)
+        else:
+            call = _fence_member(own) if is_fence else _with_fallback(name, own, default)
+        vars(call)["is_guarded"] = True
+        setattr(model, name, call if member is own else property(call))
+
+
+def _function_of(member: object) -> Callable[..., Any] | None:
+    if isinstance(member, property):
+        return member.fget
+    if isinstance(member, cached_property):
+        return member.func
+    return member if inspect.isfunction(member) else None
+
+
+def _without_exit(method: Callable[..., Any]) -> Callable[..., Any]:
+    """Turn `sys.exit()` in a coroutine into `HostError`. Its callers handle any `Exception`."""
+
+    @wraps(method)
+    async def call(*arguments: Any, **keywords: Any) -> Any:
+        try:
+            return await method(*arguments, **keywords)
+        except SystemExit as error:
+            raise HostError(f"{method.__qualname__} raised {described(error)}") from error
+
+    return call
+
+
+def _with_fallback(
+    name: str, method: Callable[..., Any], default: Callable[..., Any]
+) -> Callable[..., Any]:
+    """Use the base class's result if a synchronous member raises, because no caller expects it."""
+    has_warned = False
+
+    @wraps(method)
+    def call(*arguments: Any, **keywords: Any) -> Any:
+        nonlocal has_warned
+        try:
+            result = method(*arguments, **keywords)
+            return iter(list(result)) if inspect.isgenerator(result) else result
+        except (Exception, SystemExit) as error:  # noqa: BLE001 - foreign code
+            text = f"{method.__qualname__} raised {described(error)}"
+        if not has_warned:  # Decisions call these members many times a second.
+            has_warned = True
+            _warn(text)
+        return _CAUTIOUS[name](text) if name in _CAUTIOUS else default(*arguments, **keywords)
+
+    return call
+
+
+def _fence_member(method: Callable[..., Any]) -> Callable[..., Any]:
+    @wraps(method)
+    def call(settings: Any, *arguments: Any, **keywords: Any) -> Any:
+        with as_fence_error(settings.type):
+            return method(settings, *arguments, **keywords)
+
+    return call
+
+
+def _warn(text: str) -> None:
+    import structlog  # Imported here, because the command line rarely needs it.
+
+    if structlog.is_configured():
+        structlog.get_logger().warning("extension_raised", error=text)
+    else:  # The default logger would write into a command's output.
+        sys.stderr.write(f"warning: {text}\n")
+
+
+@contextmanager
+def as_value_error() -> Iterator[None]:
+    """Convert whatever a type's field validators raise in the block to `ValueError`."""
+    try:
+        yield
+    except (SpecErrors, ValueError):
+        raise
+    except (Exception, SystemExit) as error:
+        where = extract_tb(error.__traceback__)[-1].filename
+        raise ValueError(f"validating the specs raised {described(error)} in {where}") from error
 
 
 def guard_fence_type(model: type[Any]) -> None:

@@ -10,7 +10,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from reconciler.extension_guards import described, guard_fence_type, guard_resource_type
+from reconciler.extension_guards import (
+    described,
+    guard_fence_type,
+    guard_overrides,
+    guard_resource_type,
+)
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
@@ -85,10 +90,12 @@ def _load(point: "EntryPoint", base: type[Any]) -> type[Any]:
     if found.aliases:
         raise TypeError("an extension must not have aliases")
     found.model_rebuild()  # Models are built on demand, which would report their faults too late.
+    is_fence = "reads_power" in found.__class_vars__
     if "level" in found.__class_vars__:
         if not hasattr(found, "level"):
             raise TypeError(f"{point.value} does not set `level`")
         guard_resource_type(found)
-    elif "reads_power" in found.__class_vars__:
+    elif is_fence:
         guard_fence_type(found)
+    guard_overrides(found, base, is_fence=is_fence)
     return found

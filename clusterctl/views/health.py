@@ -151,6 +151,7 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
         *_of_cluster(cluster, members),
         *(item for view in groups for item in _of_group(view, view.name in in_specs, records)),
         *(item for view in servers for item in _of_server(view, away, is_on=view.name in on)),
+        *(item for view in servers for item in _of_refused_specs(view, records)),
         *_of_cordons(cluster),
         *(Attention(Severity.WARNING, *note) for note in maintenance_notes(records)),
         *(Attention(Severity.WARNING, *note) for note in job_notes(records, cluster.wall)),
@@ -365,6 +366,20 @@ def _of_mirror(cluster: ClusterState, name: str) -> list[Attention]:
     # If the other server is up, the mirror has a problem of its own.
     waits = view.state is MirrorState.ALONE and any(doubt(server, records) for server in sides)
     return [Attention(severity, f"resource/{name}", text, view.next_command, is_aftermath=waits)]
+
+
+def _of_refused_specs(view: ServerView, records: StoredRecords) -> list[Attention]:
+    """Return an alarm if the server's agent could not load any specs when it last started."""
+    status = records.server_status.get(view.name)
+    if status is None or not status.specs_refusal or view.name in records.sessions:
+        return []
+    text = f"its agent cannot load the specs, so it supervises no group: {status.specs_refusal}"
+    step = (
+        f"on {view.name}: install the extension or release that the specs need, then run "
+        "`reconciler --check` and `systemctl restart clusterctl-agent`"
+    )
+    severity = Severity.CRITICAL if view.groups else Severity.WARNING
+    return [Attention(severity, f"server/{view.name}", text, step)]
 
 
 def _of_cordons(cluster: ClusterState) -> list[Attention]:

@@ -21,14 +21,20 @@ class RepositorySpecs:
     """Provides the agent with each new spec revision from the store.
 
     `read_head` returns the current revision's number and its specs, or None before the first
-    `apply`.
+    `apply`. `on_refusal` receives the reason why a revision cannot be loaded.
     """
 
     def __init__(
-        self, store: Store, keys: Keys, clock: Clock, events: Events, read_head: ReadHead
+        self,
+        store: Store,
+        keys: Keys,
+        clock: Clock,
+        events: Events,
+        read_head: ReadHead,
+        on_refusal: Callable[[str], None],
     ) -> None:
         self._store, self._keys, self._clock, self._events = store, keys, clock, events
-        self._read_head = read_head
+        self._read_head, self._on_refusal = read_head, on_refusal
         self._seen = 0
 
     async def changes(self) -> AsyncIterator[Specs]:
@@ -55,6 +61,7 @@ class RepositorySpecs:
                 # A newer or damaged tool wrote it: report this, and keep the specs that are in
                 # force.
                 self._events.emit("specs_refused", error=str(errors))
+                self._on_refusal(str(errors))
                 return None
             if found is None or found[0] == self._seen:
                 return None

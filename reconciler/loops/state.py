@@ -98,6 +98,7 @@ class AgentState:
         self.store_loss: dict[str, str] = {}  # policy of each group that was started here
         self.dropped: dict[str, int] = dict(local_state.dropped_epochs())
         self.known_store = local_state.known_store()
+        self.specs_refusal: str | None = None  # why this agent has no specs at all
         self.vocabulary_id = ""  # identifies the kinds, types and fields that this agent reads
         self.cluster_keys: tuple[str, ...] = ()  # ids of the keys that the heartbeat daemon uses
         self.files_keys: tuple[str, ...] = ()  # ids of the keys for synchronised files
@@ -162,8 +163,15 @@ class AgentState:
         for event in self._wakes:
             event.set()
 
+    def refuse_specs(self, reason: str) -> None:
+        """Record why the specs cannot be loaded, for `status`, unless older ones are in force."""
+        if self.specs is None:
+            self.specs_refusal = reason.partition("\n")[0][:500]
+            self.wake()
+
     def use_specs(self, specs: Specs) -> None:
         """Make these specs the agent's current specs."""
+        self.specs_refusal = None
         self.specs = specs
         for event in self._spec_wakes:
             event.set()

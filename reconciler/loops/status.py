@@ -204,7 +204,7 @@ class StatusLoop:
             records[keys.server_readiness(state.me)] = state.readiness
         snapshot = state.snapshot()
         doubted = doubt(snapshot) if snapshot is not None else None
-        if state.own_session is not None or doubted is not None:
+        if state.own_session is not None or doubted is not None or state.specs_refusal:
             records[keys.server_status(state.me)] = self._server(snapshot, doubted)
         for group, runner in sorted(self._runners().items()):
             status = runner.status()
@@ -267,6 +267,7 @@ class StatusLoop:
         found: dict[str, Any] = {
             "incarnation": state.own_session.incarnation if state.own_session else "",
             "revision": state.specs.revision if state.specs else 0,
+            "specs_refusal": state.specs_refusal,
             "heartbeats": heartbeats,
             "fencing": tuple(self._tests[key] for key in sorted(self._tests)),
             "warnings": tuple(warnings),

@@ -232,7 +232,10 @@ def _validated(
         problems.extend(
             problems_of(error, model, data, file=name, positions=parsed.positions, prefix=prefix)
         )
-        return None
+    except SystemExit:  # An extension's validator must not end the agent or a command.
+        message = "a field validator of this type called sys.exit()"
+        problems.append(_problem(name, parsed, prefix, message, "E0106"))
+    return None
 
 
 def _find_type(

@@ -1,6 +1,8 @@
 """Types of other packages are found through entry points. A bad one affects no other type."""
 
 import ast
+import inspect
+import shutil
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -11,8 +13,10 @@ from structlog.testing import capture_logs
 
 from reconciler import agent, extensions, plugin
 from reconciler.adapters.power import RegisteredPower
+from reconciler.agent_types import AgentTypes
+from reconciler.extension_guards import as_value_error
 from reconciler.fences.all import AllDevices
-from reconciler.plugin import FenceError, HostError, Registry
+from reconciler.plugin import FenceError, HostError, MonitorType, Registry, ResourceType
 from reconciler.ports.power import WatchableDevice
 from reconciler.resources.floating_ip import FloatingIp
 from reconciler.vocabulary import vocabulary_id
@@ -153,6 +157,82 @@ async def test_a_method_that_cannot_fail_has_a_logged_fallback(
     with capture_logs() as logged:
         assert await getattr(spec, method)(None) == expected[method]
     assert "bug" in logged[0]["error"]
+
+
+_COROUTINES = [name for name, one in vars(ResourceType).items() if inspect.iscoroutinefunction(one)]
+
+
+@pytest.mark.parametrize("method", _COROUTINES)
+async def test_no_coroutine_of_a_resource_type_can_exit(install: Install, method: str) -> None:
+    types = install(BOTH, _raising(method, "SystemExit('bug')"))
+    spec = load([SPECS], types).resources["primary"].spec
+    with capture_logs() as logged:
+        try:
+            await getattr(spec, method)(None)
+        except HostError as error:
+            logged.append({"error": str(error)})
+    assert "SystemExit: bug" in logged[0]["error"]
+
+
+async def test_a_probe_cannot_exit(install: Install) -> None:
+    source = _raising("keep", "SystemExit('bug')") + "FileHandles.sample = broken\n"
+    (monitor,) = load([SPECS], install(BOTH, source)).monitors.values()
+    with pytest.raises(HostError, match="SystemExit: bug"):
+        await monitor.spec.sample(None)
+
+
+@pytest.mark.parametrize("error", ["KeyError", "SystemExit"])
+def test_a_synchronous_member_falls_back_to_a_safe_result(install: Install, error: str) -> None:
+    source = f"""{EXAMPLE}
+def broken(self, *arguments): raise {error}('bug')
+def later(self, networks): yield broken(self)
+MarkerFile.one_writer, MarkerFile.addresses, MarkerFile.refusals = property(broken), broken, later
+FileHandles.members = broken
+"""
+    with capture_logs() as logged:
+        specs = load([SPECS], install(BOTH, source))
+        spec, (monitor,) = specs.resources["primary"].spec, specs.monitors.values()
+        for _ in range(2):
+            assert (spec.one_writer, spec.addresses(), monitor.spec.members()) == (True, (), ())
+            assert "bug" in next(spec.refusals(()))[1]
+    assert [one["event"] for one in logged] == ["extension_raised"] * 4
+
+
+def test_members_that_are_not_overridden_stay_as_they_are(install: Install) -> None:
+    """The search for stray instances skips a type that has the default `find_stray`."""
+    assert install(BOTH).resource_model("marker-file").find_stray is ResourceType.find_stray
+
+
+@pytest.mark.parametrize("error", ["KeyError", "SystemExit"])
+def test_a_validator_that_raises_only_refuses_the_specs(install: Install, error: str) -> None:
+    validator = f"    def model_post_init(self, _): raise {error}\n    level: "
+    types = install(BOTH, EXAMPLE.replace("    level: ", validator))
+    with pytest.raises((SpecErrors, ValueError), match=r"KeyError|sys\.exit"), as_value_error():
+        load([SPECS], types)
+
+
+def test_a_check_of_fence_settings_cannot_exit(install: Install) -> None:
+    types = install(PDU, f"{FENCE}    def mistake(self, server): raise SystemExit\n")
+    with pytest.raises(FenceError, match="raised SystemExit"):
+        types.fence_settings(LEVEL).mistake("n1")
+
+
+def test_an_agent_names_a_package_that_was_removed(install: Install, tmp_path: Path) -> None:
+    (saved := tmp_path / "extensions.json").write_text("[damaged")
+    assert load([SPECS], AgentTypes(install(BOTH), saved)).resources["primary"]
+    shutil.rmtree(tmp_path / "added-1.0.dist-info")
+    for _ in range(2):
+        with pytest.raises(SpecErrors, match=r"'marker-file' of added 1\.0 .* no longer installed"):
+            load([SPECS], AgentTypes(Registry.discover(), saved))
+
+
+def test_an_agent_loads_the_specs_without_a_monitor_type(install: Install, tmp_path: Path) -> None:
+    registry = install(BOTH.replace("added:FileHandles", "absent:FileHandles"))
+    types = AgentTypes(registry, tmp_path / "extensions.json")
+    (monitor,) = load([SPECS], types).monitors.values()
+    assert not isinstance(monitor.spec, MonitorType)
+    assert "of added 1.0 cannot be used" in types.problem("monitor", monitor.spec.type)
+    assert types.monitor_model("never-installed") is None
 
 
 @pytest.mark.parametrize("error", ["KeyError", "SystemExit", "TimeoutError"])

@@ -102,6 +102,7 @@ class ServerStatus(Record):
     cluster_keys: tuple[str, ...] = ()
     files_keys: tuple[str, ...] = ()
     watchdog_s: float = 0.0
+    specs_refusal: str | None = None  # why its agent has no specs, and so no session
     old_pulse: bool = False  # started by a version before 0.3.0, and outlived its agent
     final_actions: tuple["FinalActionTaken", ...] = ()
     at_wall: float = 0.0

@@ -13,6 +13,7 @@ from reconciler.decide.records import (
     Ownership,
     Phase,
     ResourceStatus,
+    ServerStatus,
     Verdict,
 )
 from reconciler.decide.records.readiness import ReadinessWarning, ServerReadiness
@@ -33,6 +34,17 @@ def test_a_server_that_blocks_several_groups_is_one_alarm(cluster: FakeCluster) 
     assert shown.count("no BMC") == shown.count("fence confirm n1") == 1
     for_scripts = json.loads(cluster.run("status", "-o", "json").out)["attention"]
     assert {"group/web", "group/jobs"} <= {item["object"] for item in for_scripts}
+
+
+def test_an_agent_without_specs_shows_its_reason_and_the_next_step(cluster: FakeCluster) -> None:
+    reason = "resource type 'pool' of acme 1.0 cannot be used"
+    status = ServerStatus(server="n1", boot_id="boot-n1", incarnation="", specs_refusal=reason)
+    cluster.online().put(KEYS.server_status("n1"), status)
+    assert reason not in cluster.run("status").out, "a session proves that it has specs again"
+    cluster.remove(KEYS.session("n1"))
+    shown = cluster.run("status").out
+    assert f"so it supervises no group: {reason}" in shown
+    assert "next: on n1: install the extension" in shown
 
 
 def test_a_group_with_manual_startup_is_no_problem(cluster: FakeCluster) -> None:

@@ -4,7 +4,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from reconciler.decide.records import GroupStatus, MonitorStatus, Ownership, Phase
+from reconciler.decide.hearing import PeersView
+from reconciler.decide.records import GroupStatus, MonitorStatus, Ownership, Phase, ServerStatus
 from reconciler.loops.status import LATE_WRITE_S, StatusLoop
 from reconciler.ports.store import Delete, Indeterminate, Transaction
 from tests.support.decide.build import KEYS
@@ -43,6 +44,16 @@ class Server(World):
     def stored(self):
         item = self.memory.get(KEY)
         return item and MonitorStatus.from_bytes(item.value).reason
+
+
+async def test_an_agent_without_specs_publishes_why_although_it_has_no_session():
+    server = Server()
+    server.state.specs = server.state.own_session = None
+    server.state.peers = Mock(view=lambda: PeersView(taken_at=0.0))
+    server.state.refuse_specs("the type is missing\nanother problem")
+    await server.publish(None)
+    stored = ServerStatus.from_bytes(server.memory.get(KEYS.server_status("n1")).value)
+    assert stored.specs_refusal == "the type is missing"
 
 
 CHANGES = pytest.mark.parametrize(

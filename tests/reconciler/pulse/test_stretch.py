@@ -44,7 +44,7 @@ def test_a_hold_is_bounded_and_has_a_name() -> None:
     watch = DeadMan(None, 0.0)
     watch.stretch("01", 1e9, 10.0)
     assert watch.summary(10.0)["stretched_until"] == 10.0 + MAX_HOLD_S
-    with pytest.raises(ValueError, match="no name"):
+    with pytest.raises(ValueError, match="does not name"):
         watch.stretch("", 20.0, 10.0)
 
 

@@ -3,12 +3,14 @@
 import json
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from reconciler.extensions import DIRECTORY
+from specs.document import API_VERSION
 from tests.support.lab.lab_under_test import SOURCE, LabUnderTest, eventually, needs_lab
 
 pytestmark = [*needs_lab, pytest.mark.long]
@@ -17,6 +19,18 @@ EXAMPLE = SOURCE / "examples/extension"
 MARKER = "/run/clusterctl/primary.marker"
 MODULE = f"{DIRECTORY}/clusterctl_marker/__init__.py"
 WAIT_S = 120.0
+PAST_THE_DEAD_MAN_S = 30.0
+OTHER = """
+apiVersion: API
+kind: Group
+metadata: {name: other}
+spec: {servers: [n1]}
+---
+apiVersion: API
+kind: Resource
+metadata: {name: sleeper}
+spec: {group: other, type: application, command: [/bin/sleep, "86399"]}
+""".replace("API", API_VERSION)
 
 
 @pytest.fixture
@@ -57,6 +71,10 @@ def has_marker(lab: LabUnderTest, server: str) -> bool:
     return lab.run(server, "cat", MARKER)[1] == "the shop runs here"
 
 
+def other_pid(lab: LabUnderTest) -> str:
+    return lab.run("n1", "pgrep", "-fx", "/bin/sleep 86399")[1]
+
+
 def test_the_example_is_installed_and_fails_over(lab: LabUnderTest) -> None:
     pip_install(lab.directory / "shared/installed" / DIRECTORY.name)
     install(lab, "n1")
@@ -80,6 +98,11 @@ def test_the_example_is_installed_and_fails_over(lab: LabUnderTest) -> None:
 
     eventually(is_healthy, "the monitor has probed", WAIT_S)
 
+    (lab.directory / "shared/other.yaml").write_text(OTHER)
+    lab.output("n2", "clusterctl", "apply", "-f", "/srv/other.yaml")
+    eventually(lambda: bool(other_pid(lab)), "an unrelated group runs on n1", WAIT_S)
+    pid = other_pid(lab)
+
     # The package breaks under the running resource. The agent reports it and stops nothing.
     lab.output("n1", "sh", "-c", f"echo import absent >/tmp/bad; mount --bind /tmp/bad {MODULE}")
     restart_agent(lab, "n1", "specs_refused")
@@ -87,6 +110,23 @@ def test_the_example_is_installed_and_fails_over(lab: LabUnderTest) -> None:
     assert "No module named 'absent'" in events(lab, "n1", "specs_refused")[-1]
     assert [has_marker(lab, name) for name in ("n1", "n2", "n3")] == [True, False, False]
 
+    def is_reported() -> bool:
+        shown = lab.output("n2", "clusterctl", "status")
+        return "of clusterctl-marker 1.0 cannot be used" in shown and "reconciler --check" in shown
+
+    eventually(is_reported, "status names the package and the next step", WAIT_S)
+    time.sleep(PAST_THE_DEAD_MAN_S)
+    assert (other_pid(lab), has_marker(lab, "n1")) == (pid, True)
+
+    # After the repair, the agent adopts both groups.
+    lab.output("n1", "umount", MODULE)
+    restart_agent(lab, "n1", "session_created")
+    eventually(lambda: not is_reported(), "the alarm ends", WAIT_S)
+    eventually(is_healthy, "the monitor probes again", WAIT_S)
+    assert other_pid(lab) == pid
+
+    lab.output("n1", "mount", "--bind", "/tmp/bad", MODULE)
+    restart_agent(lab, "n1", "specs_refused")
     lab.lab("power", "n1", "off")
     eventually(lambda: has_marker(lab, "n2") or has_marker(lab, "n3"), "failover", WAIT_S)
     assert has_marker(lab, "n2") != has_marker(lab, "n3")
