@@ -65,7 +65,7 @@ def test_a_plan_estimates_the_outage_from_earlier_starts(cluster: FakeCluster) -
         step(cluster, "started", "web-server", took)
         step(cluster, "started", "web-ip", 100)
     result = cluster.run("plan", cluster.file("a.yaml", RESTART))
-    assert "restart on n1 (down for about 2.1 s, at worst 5.1 s in 3 starts, plus a" in result.out
+    assert "restart on n1 (down for about 2.1 s, at worst 5.1 s in 3 starts, plus the" in result.out
     assert (result.code, result.err.endswith("--if-revision 1\n"), revisions(cluster)) == (
         1,
         True,

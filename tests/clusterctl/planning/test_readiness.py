@@ -51,7 +51,10 @@ def test_old_reports_are_not_believed(reported: FakeCluster) -> None:
     ("lack", "sentence"),
     [
         (Lack(code="user", name="app"), "user app is missing on that server (n1 has it)"),
-        (Lack(code="port", name="127.0.0.1:80"), "another program listens on 127.0.0.1:80 there"),
+        (
+            Lack(code="port", name="127.0.0.1:80"),
+            "another program listens on 127.0.0.1:80 on that server",
+        ),
         (
             Lack(code="subnet", name="10.9.9.9"),
             "no interface on that server has a subnet that contains",
