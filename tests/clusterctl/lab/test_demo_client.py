@@ -30,7 +30,7 @@ async def test_outages_are_found_by_who_answers_after_them() -> None:
     async with client:
         assert (await client.next_outage(0)).after == "n2"
         assert (await client.next_outage(0, same_server=True)).after == "n1"
-        with pytest.raises(Failure, match=r"did not answer the client again within 0 s"):
+        with pytest.raises(Failure, match=r"did not answer again within 0 s"):
             await client.next_outage(2, timeout_s=0.01)
 
 
