@@ -95,6 +95,6 @@ def test_a_terminal_asks(cluster: FakeCluster) -> None:
 
 def test_a_rename_does_not_hide_it(cluster: FakeCluster) -> None:
     renamed = ("plan", cluster.file("new.yaml", TYPO.replace("web", "shop")), "--prune", "--stop")
-    assert "group/shop stays down" in cluster.run(*renamed).out
+    assert "group/shop would stay down" in cluster.run(*renamed).out
     answers(cluster, n1=(), n2=())
     assert cluster.run(*renamed).code == 1
