@@ -54,7 +54,7 @@ class EventsEndpoint:
         except SecretUnavailable:
             token = ""
         if len(token) < MIN_TOKEN_LENGTH:
-            text = f"this server has no token of {MIN_TOKEN_LENGTH} characters or more in tokenFrom"
+            text = f"tokenFrom must provide a token of at least {MIN_TOKEN_LENGTH} characters"
             raise HTTPException(503, text)
         scheme, _, given = request.headers.get("Authorization", "").partition(" ")
         if scheme.lower() == "bearer" and hmac.compare_digest(given.encode(), token.encode()):
@@ -82,6 +82,6 @@ class EventsEndpoint:
     def _count(self, times: deque[float]) -> None:
         now = self._connection.clock.now()
         if len(times) == POSTS_A_MINUTE and (left := times[0] + 60 - now) > 0:
-            text = f"more than {POSTS_A_MINUTE} posts in a minute"
+            text = f"rate limit exceeded: {POSTS_A_MINUTE} events per minute"
             raise HTTPException(429, text, {"Retry-After": str(int(left) + 1)})
         times.append(now)

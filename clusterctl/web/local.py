@@ -71,7 +71,7 @@ class LocalConsole:
             await serve(self._api.app("", spec), listening)
             await self._api.load("", spec)
         if port not in (None, self._port):
-            return {"error": f"the console runs already, on port {self._port}"}
+            return {"error": f"the console is already running on port {self._port}"}
         return {
             "port": self._port,
             "code": await site.sessions.new_link(who, Role(role), here=True),

@@ -1,4 +1,4 @@
-"""Loads the API and the console at their first request, and knows when they were last used."""
+"""Loads the API and the console at their first request, and records when they were last used."""
 
 import asyncio
 import time

@@ -43,7 +43,7 @@ UNUSED_S = 600.0
 
 
 class Endpoint(Protocol):
-    """One entry of a Listener's `serve`."""
+    """A set of HTTP routes that a Listener can enable in its `serve` field."""
 
     def routes(self, listener: str, spec: ListenerSpec, /) -> list[Route]: ...
 
@@ -67,7 +67,7 @@ class _Binding:
 
 
 class WebService:
-    """All Listeners on one server."""
+    """Opens, reopens and closes the ports of all Listeners on this server."""
 
     def __init__(self, link: AgentLink, connection: Connection) -> None:
         self._link = link
@@ -241,11 +241,11 @@ def _tls(certificate: Path, key: Path, client_ca: Path | None = None) -> ssl.SSL
     try:
         context.load_cert_chain(certificate, key, password="")
     except ssl.SSLError:
-        raise OSError(f"{certificate} and {key} are not a certificate and its key") from None
+        raise OSError(f"{certificate} and {key} are not a matching certificate and key") from None
     if client_ca is not None:
         context.verify_mode = ssl.CERT_OPTIONAL
         try:
             context.load_verify_locations(client_ca)
         except ssl.SSLError:
-            raise OSError(f"{client_ca} has no certificate") from None
+            raise OSError(f"{client_ca} contains no certificate") from None
     return context

@@ -1,4 +1,4 @@
-"""Asks the kernel who is at the other end of a Unix socket."""
+"""Reads the credentials of a Unix socket's peer from the kernel."""
 
 import os
 import socket

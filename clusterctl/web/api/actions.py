@@ -37,7 +37,7 @@ from specs.document import Model
 
 
 class Submitted(Model):
-    """The id of the operation to follow; null for an action that stores no operation."""
+    """The response to a submitted action. `operation` is null if there is none to wait for."""
 
     operation: str | None
     repeated: bool
@@ -54,7 +54,7 @@ def may_act(visit: Visit, action: Action, cluster: ClusterState) -> bool:
 
 
 async def plan_action(visit: Visit, action: Action) -> ActionPlan:
-    """Return what the action would do now. Raises `Forbidden` if the caller may not do that."""
+    """Return the action's expected effects. Raises `Forbidden` if the caller lacks permission."""
     plan = await _plan(visit, await _authorised(visit, action))
     asks = VERBS[action.verb].needs_password and await visit.needs_password()
     return plan.model_copy(update={"needs_password": asks})
@@ -159,7 +159,7 @@ async def _as_planned(visit: Visit, call: Call, agreed: str) -> Action:
 
 def _under_way(action: Action, cluster: ClusterState) -> list[str]:
     waiting = cluster.records.pending_operations(action.target)
-    return [f"{one.who} has already asked for: {one.kind} {one.target}" for one in waiting]
+    return [f"{one.who} has already requested: {one.kind} {one.target}" for one in waiting]
 
 
 async def _simulated(visit: Visit, call: Call) -> ActionPlan:

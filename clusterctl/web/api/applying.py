@@ -95,7 +95,7 @@ async def apply_specs(
         changed = " ".join(f"{MARKS[one.kind]}{short(one.ref)}" for one in plan.proposal.changes)
         attempt.entry = ("apply", changed, message)
         if not confirmed:
-            refuse_unconfirmed(plan, "review the plan, and confirm it (in the API, with agreed)")
+            refuse_unconfirmed(plan, "review and confirm the plan (API: send its digest as agreed)")
         if plan.stops and plan.refusal is None:  # they stay, even if the apply then fails
             await visit.audit("stop", " ".join(map(short, plan.stops)), message)
         head = visit.connection.keys.head

@@ -17,7 +17,7 @@ async def read_body(request: Request, most: int, body_s: float) -> bytes:
             async for part in request.stream():
                 body += part
                 if len(body) > most:
-                    raise HTTPException(413, f"the body is larger than {most} bytes")
+                    raise HTTPException(413, f"the request body is larger than {most} bytes")
     except (TimeoutError, ClientDisconnect):
-        raise HTTPException(408, f"the body did not arrive within {body_s:g} s") from None
+        raise HTTPException(408, f"the request body did not arrive within {body_s:g} s") from None
     return bytes(body)

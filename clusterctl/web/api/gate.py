@@ -1,6 +1,6 @@
 """Admits a request after checking limits, authentication and cross-site request forgery.
 
-Everything needs a login unless it is listed as public, so a new page cannot forget to ask.
+Every path requires a login unless it is listed as public, so new pages are protected by default.
 """
 
 import hmac
@@ -52,7 +52,7 @@ FailurePage = Callable[[Request, Failure, int], Response]
 
 @dataclass
 class Gate:
-    """The ASGI application of one Listener."""
+    """The ASGI application that authenticates and checks each request to one Listener."""
 
     site: Site
     name: str
@@ -135,11 +135,11 @@ async def _admit(visit: Visit, request: Request) -> bytes:
     is_form = request.headers.get("content-type", "").startswith("application/x-www-form")
     if is_form and not path.startswith("/api/"):
         if body.count(b"&") >= MAX_FIELDS:
-            raise HTTPException(413, f"a form has at most {MAX_FIELDS} fields")
+            raise HTTPException(413, f"a form may have at most {MAX_FIELDS} fields")
         visit.form = FormData([*parse_qsl(body.decode(errors="replace"), keep_blank_values=True)])
     given = request.headers.get("x-csrf-token") or visit.text("csrf")
     if visit.cookie and not hmac.compare_digest(given.encode(), visit.csrf.encode()):
-        raise Forbidden("the CSRF token is missing or of another session; load the page again")
+        raise Forbidden("the CSRF token is missing or invalid; reload the page")
     return body
 
 
@@ -154,8 +154,8 @@ async def _check_origin(visit: Visit, request: Request) -> None:
         known = {url.removesuffix(":443") for url in (*others.values(), *by_name)}
         if origin in known:
             return
-        raise NotLoggedIn("the page that sent you here is no console of this cluster")
-    raise Forbidden("this request was made by a page of another site")
+        raise NotLoggedIn("the referring page is not a console of this cluster")
+    raise Forbidden("cross-site requests are not allowed")
 
 
 def _proof(visit: Visit) -> str:

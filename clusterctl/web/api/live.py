@@ -240,7 +240,7 @@ class Live:
                     if follower.error is not None:
                         raise follower.error
         if self.latest is None:
-            raise Unavailable("the cluster has not been read yet")
+            raise Unavailable("the cluster state has not been loaded yet")
         return self.latest
 
     def _following(self) -> _Follower:

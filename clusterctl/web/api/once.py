@@ -36,7 +36,7 @@ class Receipt(Kept):
 
 
 class _Overtaken(Exception):
-    """The same request, or another one for the same target, was stored first."""
+    """Raised if a duplicate request, or another one for the same target, was committed first."""
 
 
 class Attempt:
@@ -110,7 +110,7 @@ async def once(
     `asked` is the whole request as text. Without a key, every request counts as new.
     """
     if len(key) > MAX_KEY_LENGTH:
-        raise Failure(f"an idempotency key has at most {MAX_KEY_LENGTH} characters", ExitCode.USAGE)
+        raise Failure(f"the idempotency key exceeds {MAX_KEY_LENGTH} characters", ExitCode.USAGE)
     vault, asked = visit.site.vault, digest(asked)
     key = vault.key("receipts", digest(visit.caller.name, key or secrets.token_hex(16)))
     turn_key = vault.key("turns", digest(target))
@@ -132,7 +132,7 @@ async def once(
                 or await visit.connection.store.get(key) is None
             ):
                 raise
-    raise Failure(f"conflict: others keep changing {target}", ExitCode.CONFLICT, "try again")
+    raise Failure(f"conflict: concurrent changes to {target}", ExitCode.CONFLICT, "try again")
 
 
 def _earlier_result(receipt: Receipt, asked: str) -> str:

@@ -1,4 +1,4 @@
-"""Turns what a handler raises into an HTTP status and a JSON body."""
+"""Converts a handler's exception into an HTTP status and a JSON body."""
 
 import traceback
 
@@ -45,7 +45,7 @@ def failure_of(error: Exception) -> tuple[Failure, int]:
         is_missing, text = error.status_code == 404, error.detail
         return NotFound(text) if is_missing else Failure(text, ExitCode.USAGE), error.status_code
     if isinstance(error, Denied):
-        text = "this server has no valid administrator's key, so it only shows; use another one"
+        text = "this server has no valid admin key, so it is read-only; use another server"
         return Failure(text, ExitCode.NOT_PERMITTED, "clusterctl console"), 403
     failure = invalid(error) if isinstance(error, ValidationError) else explained(error)
     if failure is None:

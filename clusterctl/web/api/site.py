@@ -13,7 +13,7 @@ from specs.loading.load import TypeCatalogue
 
 
 class Site:
-    """The API and the console of one `server`."""
+    """The state that the API and the console share on one server."""
 
     def __init__(self, connection: Connection, types: TypeCatalogue, server: str) -> None:
         self.connection, self.types, self.server = connection, types, server

@@ -168,7 +168,7 @@ class Visit:
             self.caller = await site.sessions.caller(cookie, self.client, login, or_old=or_old)
             self.cookie = cookie
         else:
-            raise NotLoggedIn("log in, or send a token", "clusterctl token create NAME")
+            raise NotLoggedIn("log in, or send an API token", "clusterctl token create NAME")
 
     async def check_password(self, name: str, password: str) -> Session:
         # Failed guesses by strangers must not keep a logged-in user from fencing.
@@ -252,9 +252,9 @@ class Visit:
                 # Some providers never say when the user last logged in.
                 link = await self.site.sessions.use_link(password.strip().rpartition("=")[2])
                 if link.role is not self.caller.role:
-                    raise PasswordNeeded("this link is for another role")
+                    raise PasswordNeeded("this login link was created for a different role")
             else:
-                raise PasswordNeeded("this needs a fresh login")
+                raise PasswordNeeded("this action requires a fresh login")
         except NotLoggedIn as error:
             text = "the password is wrong" if self.has_password else error.message
             raise PasswordNeeded(text) from None
@@ -266,8 +266,8 @@ class Visit:
             await self.confirm(password)
         elif self.cookie and not await self.site.sessions.is_confirmed(self.cookie):
             if self.has_password:
-                raise PasswordNeeded("this needs your password once more")
-            raise PasswordNeeded("this needs a fresh login")
+                raise PasswordNeeded("this action requires your password again")
+            raise PasswordNeeded("this action requires a fresh login")
 
     async def accounts(self) -> Accounts:
         """Return the account manager. The caller must be an admin who authenticated recently."""

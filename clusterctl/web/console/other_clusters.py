@@ -130,7 +130,7 @@ class OtherCluster:
         except TimeoutError:
             raise _NoStatus(f"{url}: no answer within {ANSWER_S:g} s") from None
         except (httpx2.HTTPError, httpx2.InvalidURL, ValidationError, OSError):
-            raise _NoStatus(f"{url} did not answer with the status of a cluster") from None
+            raise _NoStatus(f"{url} did not return a valid cluster status") from None
         if status.cluster != self._spec.name:
             raise _NoStatus(f"{url} belongs to cluster {status.cluster[:80]}")
         return url, status
@@ -146,13 +146,13 @@ class OtherCluster:
         client = httpx2.AsyncClient(verify=verify, trust_env=False)
         async with client, client.stream("GET", f"{url}/api/v1/status", headers=headers) as answer:
             if answer.status_code in (401, 403):
-                raise _NoStatus("the token is refused; make a new one with clusterctl token create")
+                raise _NoStatus("the token was rejected; replace it with clusterctl token create")
             if not answer.is_success:
                 raise _NoStatus(f"{url} answered {answer.status_code}")
             async for part in answer.aiter_raw():
                 body += part
                 if len(body) > MAX_BYTES:
-                    raise _NoStatus(f"the answer of {url} is larger than {MAX_BYTES} bytes")
+                    raise _NoStatus(f"the response from {url} is larger than {MAX_BYTES} bytes")
         return body
 
     async def _trusted(self) -> ssl.SSLContext:

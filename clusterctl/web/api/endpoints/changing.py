@@ -37,7 +37,7 @@ class AgreedAction(Action):
 
 
 class Specs(Model):
-    """What `clusterctl apply` takes. `files` has the scripts that the YAML names, by path."""
+    """The specs to plan or apply. `files` maps paths to the scripts that the YAML refers to."""
 
     yaml: str = Field(default="", examples=[_EXAMPLE])
     files: dict[str, str] = Field(default_factory=dict)
@@ -75,30 +75,30 @@ class SpecsPlan(Model, extra="allow"):
 
 
 class Applied(Model):
-    """The revision of the specs."""
+    """The response to an apply: the resulting revision of the specs."""
 
     revision: int
 
 
 async def plan_operation(visit: Visit, body: Action) -> ActionPlan:
-    """Tell what an operation would do."""
+    """Show the effects that an operation would have, without performing it."""
     return await plan_action(visit, body)
 
 
 async def submit_operation(visit: Visit, body: AgreedAction, key: str) -> Submitted:
-    """Ask for an operation. The same Idempotency-Key gets the same answer for a day."""
+    """Submit an operation. For a day, a repeated Idempotency-Key returns the first response."""
     return await submit(visit, body, key=key, agreed=body.agreed)
 
 
 async def plan(visit: Visit, body: Specs) -> SpecsPlan:
-    """Check specs, and tell what they would change, stop and start."""
+    """Validate specs, and show what applying them would change, stop and start."""
     made = await _plan(visit, body)
     estimates = await read_estimates(visit.connection, made)
     return SpecsPlan(**plan_json(made, estimates), digest=_digest(made))
 
 
 async def apply(visit: Visit, body: AgreedSpecs, key: str) -> Applied:
-    """Apply specs, all or none. The same Idempotency-Key gets the same answer for a day."""
+    """Apply specs atomically. For a day, a repeated Idempotency-Key returns the first response."""
 
     async def planner() -> Plan:
         made = await _plan(visit, body)

@@ -43,7 +43,7 @@ class AccountList(Model):
 
 
 class Token(Model):
-    """The token, which is shown only this once."""
+    """A newly created API token. It cannot be retrieved again."""
 
     token: str
 
@@ -68,7 +68,7 @@ async def log_in(visit: Visit, body: Credentials) -> Me:
 
 
 async def get_me(visit: Visit) -> Me:
-    """Show who is calling."""
+    """Show the authenticated caller's name and permissions."""
     me = visit.caller
     return Me(name=me.name, role=me.role, groups=me.groups, method=me.method, csrf=visit.csrf)
 
@@ -132,7 +132,7 @@ async def revoke_token(visit: Visit, name: str) -> Account:
 
 
 async def list_audit(visit: Visit, query: AuditQuery) -> Audit:
-    """List who did what, newest first."""
+    """List the entries of the audit log, newest first."""
     visit.require(Role.ADMIN)
     return Audit(items=(await read_audit(visit.site.vault, query.who))[: query.limit])
 

@@ -36,7 +36,7 @@ class Stale(Model):
 
 
 class Seen(Model):
-    """How current a response is.
+    """The fields that tell how up to date a response is.
 
     A watch can start from `storeRevision`. `stale` is null while the store has a quorum.
     """
@@ -82,7 +82,7 @@ class Objects(Seen):
 
 
 class Explanation(Seen, extra="allow"):
-    """All of `clusterctl why -o json`."""
+    """The explanation of an object's state, as printed by `clusterctl why -o json`."""
 
 
 class Event(Model):
@@ -104,7 +104,7 @@ class EventQuery(Model):
 
 
 class Waiting(Model):
-    wait: float = Field(default=0, ge=0, le=60, description="Seconds to wait for its end.")
+    wait: float = Field(default=0, ge=0, le=60, description="Seconds to wait for completion.")
 
 
 class JsonSchema(RootModel[dict[str, Any]]):
@@ -133,7 +133,7 @@ def event_of(record: EventRecord) -> Event:
 
 
 async def get_status(visit: Visit) -> Status:
-    """Show the whole cluster, and what needs attention."""
+    """Show the status of the whole cluster, including its current problems."""
     view, name = await visit.view(), visit.connection.settings.cluster
     worse: dict[str, Any] = {} if view.stale_since is None else {"state": "critical"}
     return view.memo(Status, lambda: Status(**view.health.to_json(name) | seen(view) | worse))
@@ -163,7 +163,7 @@ async def explain_object(visit: Visit, kind: str, name: str) -> Explanation:
     view, ref = await visit.view(), Ref(parse_kind(kind), name)
     require_object(view.cluster, ref)
     if ref.kind not in EXPLAINED_KINDS:
-        raise NotFound(f"no decisions are made about {ref.short}")
+        raise NotFound(f"{ref.short} has no runtime state to explain")
     return Explanation(**explained(ref, view.cluster, list(view.events)).to_json() | seen(view))
 
 
@@ -183,7 +183,7 @@ async def get_operation(visit: Visit, name: str, query: Waiting) -> OneObject:
 
 
 async def list_events(visit: Visit, query: EventQuery) -> Events:
-    """List the newest events, oldest first."""
+    """List the most recent events in chronological order."""
     view, ref = await visit.view(), parse_ref(query.about) if query.about else None
     found = [one for one in view.events if ref is None or concerns(one, ref.kind, ref.name)]
     return Events(items=list(map(event_of, found[-query.limit :])), **seen(view))

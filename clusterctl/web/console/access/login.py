@@ -122,7 +122,10 @@ async def _logout(request: Request) -> Response:
 
 def _flow(visit: Visit, secret: str) -> "Flow":
     if visit.listener.login.oidc is None:
-        raise NotFound("this Listener has no login.oidc", "clusterctl explain listener.spec.login")
+        raise NotFound(
+            "single sign-on (login.oidc) is not configured",
+            "clusterctl explain listener.spec.login",
+        )
     from clusterctl.access.oidc import Flow
 
     visit.site.provider_calls.take(visit.client)

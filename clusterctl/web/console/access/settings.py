@@ -66,7 +66,7 @@ async def _show_own(visit: Visit) -> dict[str, Any]:
 
 async def _change_own(visit: Visit) -> Response:
     if visit.caller.method is not Method.PASSWORD:
-        raise Forbidden("the cluster keeps no password for this login")
+        raise Forbidden("your password is not managed by the cluster, so it cannot be changed here")
     if visit.text("password") != visit.text("repeated"):
         raise Failure("the two new passwords differ", ExitCode.USAGE)
     await visit.confirm(visit.text("current_password"))

@@ -37,7 +37,7 @@ def load_edits(edits: Edits, types: TypeCatalogue) -> tuple[SpecSet, list[SpecPr
         if list(map(str, found)) == [name]:
             valid += found.values()
         else:
-            text = f"the result must be {short(name)} and nothing else: kind and name cannot change"
+            text = f"the YAML must define only {short(name)}: kind and name cannot change"
             problems.append(SpecProblem(name, 0, 0, "", text, "E0101"))
     return SpecSet.of(valid), problems
 
@@ -64,7 +64,7 @@ def problems_of(
 
 
 def token_of(*seen: object) -> str:
-    """Return a short digest with which a form identifies the state that its user saw."""
+    """Return a short digest that a form sends back, to detect changes since it was displayed."""
     return digest_of(repr(seen).encode())[:32]
 
 
@@ -149,5 +149,5 @@ async def review_edits(visit: Visit, edits: Edits, stored: StoredSet) -> Review:
     except Forbidden as refusal:
         return replace(review, refusal=refusal)
     if plan.revision != stored.revision:
-        raise Conflict(f"somebody applied r{plan.revision} in between")
+        raise Conflict(f"someone else has applied revision {plan.revision} in the meantime")
     return replace(review, plan=plan, problems=plan.warnings, refusal=plan.refusal)

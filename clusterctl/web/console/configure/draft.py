@@ -85,13 +85,13 @@ async def read_draft(visit: Visit, *, or_old: bool) -> Draft:
 
 
 async def change_draft(visit: Visit, change: Callable[[Draft], Draft]) -> None:
-    """Change the caller's newest draft. Raises `Failure` (2) if it would become too large."""
+    """Update the caller's stored draft. Raises `Failure` if it would become too large."""
     vault = visit.site.vault
 
     def changed(old: Draft | None) -> Draft | None:
         new = change(_own(visit, old)).but(role=visit.caller.role, groups=visit.caller.groups)
         if (size := len(new.to_bytes())) > LARGEST_BYTES:
-            text = "a draft holds at most 1 MiB; apply a part of it first"
+            text = "the draft would exceed 1 MiB; apply some of its changes first"
             raise Failure(text, ExitCode.USAGE, "clusterctl apply -f PATH")
         for _ in range(0, size, _BYTES_A_CHANGE):
             visit.site.changes.take(f"draft of {visit.caller.name}")

@@ -37,7 +37,7 @@ _UNNAMED = "YAML"
 
 
 class _SavedMeanwhile(Exception):
-    """Another window has saved the object into the same draft."""
+    """Raised if another browser window has saved this object to the draft in the meantime."""
 
     def __init__(self, content: Content | None) -> None:
         self.content = content
@@ -68,9 +68,7 @@ async def _save(space: Workspace, sheet: Sheet) -> None:
     if not name:
         raise Failure("an object needs a kind and a valid name to be saved", ExitCode.USAGE)
     if name != sheet.ref and sheet.ref in space.stored.objects:
-        text = (
-            f"the result must be {short(sheet.ref)} and nothing else: kind and name cannot change"
-        )
+        text = f"the YAML must define only {short(sheet.ref)}: kind and name cannot change"
         raise Failure(text, ExitCode.USAGE)
     content = await in_worker(finished, sheet, name, space.types)
 

@@ -116,7 +116,7 @@ class Field:
             pairs = [pair for pair in zip(texts[::2], texts[1::2], strict=False) if any(pair)]
             found = {key.strip(): self._one(text) for key, text in pairs}
             if len(found) < len(pairs) or "" in found:
-                raise EditError("each value needs a key of its own")
+                raise EditError("each value needs a unique key")
             return found or None
         values = [self._one(text) for text in texts if text]
         return (values or None) if self.shape is Shape.LIST else next(iter(values), None)
@@ -134,7 +134,7 @@ def as_typed(value: Any) -> str:
 
 
 def topic_of(data: Any) -> str:
-    """Return the topic of the object's schema, such as `Group` or `resource/job`, or ""."""
+    """Return the name of the object's schema, such as `Group` or `resource/job`, or ""."""
     kind = str(value_at(data, ("kind",)))
     if kind in _TYPED_KINDS:
         return f"{kind.lower()}/{value_at(data, ('spec', 'type'))}"
@@ -142,12 +142,12 @@ def topic_of(data: Any) -> str:
 
 
 def addable(types: TypeCatalogue) -> list[str]:
-    """Return the schema topics, such as `Group`, for which new objects can be created."""
+    """Return the schema names, such as `Group`, for which new objects can be created."""
     return [one for one in topics(types) if not one.startswith(("fence/", *_TYPED_KINDS))]
 
 
 def blank(topic: str, name: str = "", **spec: Any) -> str:
-    """Return the text of a new object."""
+    """Return the initial YAML text for a new object."""
     family, _, type_name = topic.partition("/")
     kind = family.capitalize() if type_name else family
     text = f"apiVersion: {API_VERSION}\nkind: {kind}\nmetadata: {{}}\nspec: {{}}\n"
@@ -179,7 +179,7 @@ def _schema_of(topic: str, types: Any) -> Schema:
 
 
 def form_of(text: str, types: TypeCatalogue) -> Field | None:
-    """Return the form, or None unless the text is one object of a known kind and type."""
+    """Build the form for a YAML text; None if it is not one object of a known kind and type."""
     data = data_of(text)
     try:
         return _field((), schema_of(topic_of(data), types), data, types, required=True)

@@ -57,7 +57,7 @@ async def paste(space: Workspace) -> Response:
 
 
 async def download(space: Workspace) -> Response:
-    """Send all objects as they would be with the draft, or only the changed ones."""
+    """Serve the specs with the draft's edits as a download: all objects, or only the edited."""
     only_changed = space.query("only") == "draft"
     found = {n: one for n, one in space.contents.items() if n in space.edits or not only_changed}
     return await in_worker(as_download, space.connection.settings.cluster, found)

@@ -58,7 +58,7 @@ async def _review(space: Workspace) -> Review:
 
 
 def not_as_shown() -> Failure:
-    text = "the plan has changed since it was shown; nothing was applied. This is the new one"
+    text = "the plan has changed since it was shown; nothing was applied. Review the new plan"
     return Failure(text, ExitCode.CONFLICT)
 
 
@@ -79,7 +79,7 @@ async def act(space: Workspace) -> str:
 
 
 def _resolved(space: Workspace, draft: Draft) -> Draft:
-    """Return the draft with one conflict resolved as the pressed button says.
+    """Return the draft with one edit conflict resolved as the user chose.
 
     The draft is unchanged if the conflict has changed since it was shown.
     """
@@ -118,7 +118,7 @@ async def _apply(space: Workspace) -> str:
         for name in review.followed:
             refuse_followed(parse_ref(name), plan.proposal.stored.objects[name], plan.records)
         if review.taken_over and not space.value("take-over"):
-            text = "some objects belong to another source; confirm that they are taken over"
+            text = "some objects were applied from another source; confirm that you take them over"
             raise Failure(text, ExitCode.CONFLICT)
         applied.update(review.edits)
         return plan
@@ -135,7 +135,7 @@ async def _commit(space: Workspace) -> str:
         return space.home
     review, plan = await _agreed(space)
     if not review.syncer:
-        raise Failure("no syncer accepts this commit", ExitCode.REFUSED, "clusterctl sync status")
+        raise Failure("no sync process can commit", ExitCode.REFUSED, "clusterctl sync status")
     if needs_password(plan.proposal):
         await space.visit.require_password()
     space.visit.site.changes.take(space.visit.caller.name)

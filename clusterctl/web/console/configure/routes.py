@@ -1,4 +1,4 @@
-"""Lists the pages of the configuration, and who may open them."""
+"""Defines the routes of the configuration pages, and the role that each requires."""
 
 from clusterctl.access.roles import Role
 from clusterctl.web.console.configure import editor, history, objects, review

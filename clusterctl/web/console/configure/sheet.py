@@ -1,4 +1,4 @@
-"""Reads and completes the editor's state for one object, independent of where it is saved."""
+"""Builds the object editor's state from a posted form, for both drafts and spec folders."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -64,14 +64,14 @@ def received_sheet(posted: Posted, ref: str, types: TypeCatalogue) -> Sheet:
     try:
         opened = Content.model_validate_json(said) if (said := value("opened")) else None
     except ValidationError:
-        raise Failure("the form is damaged; open the page again", ExitCode.USAGE) from None
+        raise Failure("the form data is invalid; reload the page", ExitCode.USAGE) from None
     text, shown, refused = value("text"), value("shown"), dict[str, str]()
     # While the YAML cannot be read, the form stays as it is, with what was typed into it.
     if form := form_of(shown, types):
         if topic_of(data_of(text)):
             text, refused = filled(text, form, posted)
         elif filled(shown, form, posted) != (shown, {}):
-            refused = {"": "the form cannot be written into this YAML; correct the YAML first"}
+            refused = {"": "the form values cannot be saved until the YAML is corrected"}
     names = (one for one in (opened.files if opened else ()) if _is_below(one))
     content = Content(text=text, files={name: value(f"file:{name}") for name in names})
     return Sheet(ref, opened, content, text if form_of(text, types) else shown, refused)

@@ -1,6 +1,6 @@
 """Serves the files of `static` from memory.
 
-Their addresses change with their content, so that browsers may keep them permanently, also across
+Their URLs change with their content, so that browsers may keep them permanently, also across
 an upgrade.
 """
 
@@ -36,7 +36,7 @@ def _assets() -> Mapping[str, _Asset]:
 
 
 def static(name: str) -> str:
-    """Return the address of a file in `static`."""
+    """Return the versioned URL of a file in `static`."""
     return f"/static/{name}?v={_assets()[name].version}"
 
 

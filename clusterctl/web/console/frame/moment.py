@@ -41,7 +41,7 @@ class Moment:
         self.event_revisions = view.event_revisions
         self.alarms = self.health.alarms
         if self.stale_since and 2 * sum(one.reachable for one in self.members) <= len(self.members):
-            text = "the store has no quorum: nothing starts or moves"
+            text = "the store has no quorum: groups cannot be started or moved"
             self.alarms = (Attention(Severity.CRITICAL, "store", text), *self.alarms)
         self.verdict = "unknown" if self.stale_since else WORDS[self.health.severity]
         self._ranks: dict[str, int] = {}
@@ -60,7 +60,7 @@ class Moment:
 
     @cached_property
     def groups(self) -> list[GroupView]:
-        """Return the groups, the worst first."""
+        """Return the groups, least healthy first."""
         return sorted(self.health.groups, key=lambda group: self.rank("group", group.name))
 
     @cached_property
@@ -79,7 +79,7 @@ class Moment:
 
     @cached_property
     def operations(self) -> list[Operation]:
-        """Return the open operations, then the others; the newest first."""
+        """Return the unfinished operations, then the finished ones, each newest first."""
         found = self.state.records.operations.values()
         return sorted(found, key=lambda one: (one.is_open, one.id), reverse=True)
 

@@ -36,7 +36,7 @@ MENU = (
 
 
 def language_of(request: Request) -> AbstractContextManager[None]:
-    """Use the language that was chosen in the menu, or else the browser's."""
+    """Return the language chosen in the menu, or else the browser's preferred language."""
     offered = request.headers.get("accept-language", "")
     return use_language(negotiate(offered, request.cookies.get(LANGUAGE_COOKIE)))
 

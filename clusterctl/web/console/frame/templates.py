@@ -1,4 +1,4 @@
-"""Sets up Jinja2. Every value is escaped, and a name that does not exist is an error."""
+"""Sets up Jinja2. Every value is escaped, and an undefined variable is an error."""
 
 import re
 from collections.abc import Mapping
@@ -28,10 +28,15 @@ _OPERATIONS = {
     "undrain": ("undrain", "server"),
     "fence on": ("fence-on", "server"),
     "fence confirm": ("fence-confirm", "server"),
+    **{
+        f"mirror {verb}": (f"mirror-{verb}", "resource") for verb in ("discard", "rejoin", "resync")
+    },
 }
 """The verb of each command, and the kind that a bare name has there."""
-_COMMAND = re.compile(rf"clusterctl ({'|'.join(_OPERATIONS)}) (\w[\w./-]*)$")
-_INSPECTION = re.compile(r"clusterctl (describe|why|get|mirror status) (\w[\w./-]*)")
+_COMMAND = re.compile(
+    rf"clusterctl ({'|'.join(_OPERATIONS)}) (\w[\w./-]*)(?: --server ([a-z0-9][\w.-]*))?$"
+)
+_INSPECTION = re.compile(r"clusterctl (describe|why|get|mirror status) (\w[\w./-]*)(?: --watch)?")
 _SAME_TONE: Mapping[str, str] = {
     **{str(state): word for state, word in TONE_OF_MIRROR.items()},
     "info": "inactive",
@@ -46,17 +51,17 @@ def url(path: str, /, **query: object) -> str:
 
 
 def page_of(subject: str) -> str:
-    """Return the address of an object such as `group/web`, or "" if it has no page."""
+    """Return the URL of an object such as `group/web`, or "" if it has no page."""
     kind, _, name = subject.partition("/")
     return f"/{kind}/{quote(name, safe='')}" if name and kind in _WITH_PAGE else ""
 
 
-def operation_of(command: str) -> tuple[str, str] | None:
-    """Return the verb and target of a suggested command; None if no page can perform it."""
+def operation_of(command: str) -> tuple[str, str, str] | None:
+    """Return the verb, target and server of a suggested command; None if no page performs it."""
     if (found := _COMMAND.search(command)) is None:
         return None
     verb, kind = _OPERATIONS[found[1]]
-    return verb, found[2] if "/" in found[2] or not kind else f"{kind}/{found[2]}"
+    return verb, found[2] if "/" in found[2] or not kind else f"{kind}/{found[2]}", found[3] or ""
 
 
 def subject_of(command: str) -> str:
@@ -68,7 +73,7 @@ def subject_of(command: str) -> str:
 
 
 def _prose(text: str) -> Markup:
-    """Escape a text, and show what stands between backticks as code."""
+    """HTML-escape a text, and format the parts between backticks as code."""
     parts = enumerate(re.split(r"`([^`]+)`", text))
     return Markup().join(Markup("<code>%s</code>") % one if n % 2 else one for n, one in parts)
 

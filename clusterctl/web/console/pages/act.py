@@ -38,7 +38,7 @@ async def _plan_page(
     visit = visit_of(request)
     now = Moment.of(await visit.view(), visit.types)
     if now.stale_since:
-        text = "nothing can be changed until a majority of the store answers"
+        text = "nothing can be changed until the store has a quorum again"
         raise Failure(text, ExitCode.UNREACHABLE, "systemctl status clusterctl-etcd")
     is_group = action.target.startswith("group/") and action.name in now.specs.groups
     allowed = now.specs.eligible_servers(action.name) if is_group else ()

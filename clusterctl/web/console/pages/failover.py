@@ -1,4 +1,4 @@
-"""One failover or move as a timeline drawn to scale. Its URL can be shared."""
+"""The page that shows one failover or move as a timeline drawn to scale."""
 
 import math
 from collections.abc import Sequence
@@ -24,7 +24,7 @@ class Drawing:
 
     @property
     def starts(self) -> list[ResourceStart]:
-        """Return the slowest resource starts, in their order."""
+        """Return the resource starts that took longest, in chronological order."""
         slowest = sorted(self.failover.starts, key=lambda one: one.begin_s - one.end_s)
         return sorted(slowest[:MAX_RESOURCE_LANES], key=lambda one: one.begin_s)
 

@@ -1,4 +1,4 @@
-"""One group: where it runs and why, its resources and monitors, and its last failover."""
+"""The page of one group: its placement, resources, monitors and last failover."""
 
 from clusterctl.views.failover import changes_of_owner, failover_of
 from clusterctl.views.why import explain_group

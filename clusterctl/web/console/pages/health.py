@@ -1,4 +1,4 @@
-"""The checks of `clusterctl doctor`: would the next failover work?"""
+"""The page that shows the failover readiness checks of `clusterctl doctor`."""
 
 from clusterctl.planning.doctor.checks import CheckContext, Result, run_checks
 from clusterctl.web.console.frame.live import Query, Values, live_page

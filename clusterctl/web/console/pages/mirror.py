@@ -1,4 +1,4 @@
-"""One mirrored disk: which side is up to date, and the progress of a copy."""
+"""The page of one mirrored disk: which side is up to date, and the progress of a copy."""
 
 from clusterctl.client.objects import Ref
 from clusterctl.web.console.frame.live import Query, Values, live_page

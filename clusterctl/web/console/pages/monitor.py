@@ -1,4 +1,4 @@
-"""One monitor: the probe results of each server, and the progress of its recovery."""
+"""The page of one monitor: the probe results of each server, and the progress of its recovery."""
 
 from clusterctl.web.console.frame.live import Query, Values, live_page
 from clusterctl.web.console.frame.moment import Moment

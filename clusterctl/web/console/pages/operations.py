@@ -48,6 +48,8 @@ def _one(now: Moment, query: Query) -> Values:
         "operation": operation,
         "events": _steps(now, operation)[-MAX_ROWS:],
         "picture": picture_of(now, groups[:MAX_GROUPS]),
+        # An operation on a mirror is done once a copy or verification has started.
+        "mirror": now.mirrors.get(name) if operation.kind.startswith("mirror-") else None,
         "back": local_path(query.get("next", "")),
     }
 

@@ -1,4 +1,4 @@
-"""Arranges the picture of a cluster: servers as columns; groups and heartbeat paths as rows."""
+"""Lays out the cluster diagram: servers as columns; groups and heartbeat paths as rows."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Downloads the support archive of `clusterctl report`."""
+"""The page for downloading the support archive of `clusterctl report`."""
 
 import asyncio
 

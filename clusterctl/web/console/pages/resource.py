@@ -1,4 +1,4 @@
-"""One resource of a group."""
+"""The page of one resource: its state, monitors and events."""
 
 from clusterctl.web.console.frame.live import Query, Values, live_page
 from clusterctl.web.console.frame.moment import Moment

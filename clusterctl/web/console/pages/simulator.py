@@ -1,4 +1,4 @@
-"""The result of `clusterctl simulate` for the selected faults. Nothing is changed."""
+"""The page that runs `clusterctl simulate` for the selected faults. It changes nothing."""
 
 import asyncio
 import math
@@ -49,7 +49,7 @@ async def _show(request: Request) -> Response:
     try:
         outcome = await asyncio.wait_for(asyncio.wrap_future(work), SIMULATION_TIMEOUT_S)
     except TimeoutError:
-        text = f"the simulation has not ended within {SIMULATION_TIMEOUT_S:g} s"
+        text = f"the simulation did not finish within {SIMULATION_TIMEOUT_S:g} s"
         raise Failure(text, ExitCode.TIMEOUT, "clusterctl simulate") from None
     cluster = specs.cluster.spec
     paths = [one.name for one in cluster.networks] + [one.name for one in cluster.heartbeat_paths]

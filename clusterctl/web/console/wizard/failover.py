@@ -73,6 +73,6 @@ async def act(space: Workspace) -> str:
         await space.change(lambda draft: draft.but(step=1, group="", unprotected=()))
         return "/"
     if lacks_consent(space) and space.posted.keys() & {"apply", "commit"}:
-        text = "quorum or fencing is missing: add it in step 3, or accept that there"
+        text = "quorum or fencing is missing: in step 3, add it or accept manual failover"
         raise Failure(text, ExitCode.REFUSED)
     return await review.act(space)

@@ -1,4 +1,4 @@
-"""Step 4: a new group out of a template. The templates are the recipes of `clusterctl create`."""
+"""Wizard step 4: creates a group from a template, which is a recipe of `clusterctl create`."""
 
 import asyncio
 from collections.abc import Sequence

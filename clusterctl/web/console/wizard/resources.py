@@ -28,7 +28,7 @@ class Box:
 
 
 def boxes_of(resources: Mapping[str, Resource]) -> dict[str, Box]:
-    """Return the resources in start order; none if they depend on each other in a circle."""
+    """Return the resources in start order; none if their dependencies form a cycle."""
     try:
         steps = levels(resources)
     except ResourceError:

@@ -21,7 +21,7 @@ from clusterctl.web.console.configure.workspace import Workspace
 
 
 def doctor(space: Workspace, *ids: str) -> list[Check]:
-    """Return some checks of `clusterctl doctor`, made with the specs of the draft."""
+    """Run the selected checks of `clusterctl doctor` on the draft, and return the results."""
     state, members = space.view.cluster, space.view.members
     known = CheckContext(
         space.specs, state.records, members, state.revision, state.wall, space.types
@@ -59,7 +59,7 @@ async def network_values(space: Workspace) -> dict[str, Any]:
 
 
 async def act(space: Workspace) -> str:
-    """Write specs for the servers that have joined, and the Cluster if there is none."""
+    """Add a Server spec to the draft for each newly joined server, and a Cluster if needed."""
     scan, networks, texts = await _scan(space), space.networks, {}
     if silent := [name for name in _newcomers(space) if name in scan.silent]:
         text = (

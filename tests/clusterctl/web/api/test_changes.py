@@ -47,7 +47,7 @@ async def test_of_two_operators_with_one_plan_the_second_is_told(world: World) -
     posts = (one.post(f"{V1}/operations", json=MOVE | agreed, headers=KEY) for one in both)
     answers = {answer.status_code: answer.text for answer in await asyncio.gather(*posts)}
     (operation,) = world.cluster.operations()
-    assert f"{operation.who} has already asked" in answers[409]
+    assert f"{operation.who} has already requested" in answers[409]
     assert operation.to == "n2"
 
 

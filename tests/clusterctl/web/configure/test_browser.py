@@ -60,7 +60,7 @@ async def test_nothing_typed_is_lost(chromium: Chromium, site: Site, cluster: Fa
 
         await page.context.set_offline(True)
         await press(page, "Save and review")
-        await sees(page, "The server has not confirmed this")
+        await sees(page, "The server did not confirm the request")
         for key in cluster.records(KEYS.access("sessions", "")):
             cluster.remove(key)
         await page.context.set_offline(False)

@@ -39,7 +39,7 @@ async def test_followed_objects_are_not_applied(person: Opener, site: Site, fold
     await syncer(site, folder).step()
     review = await (await person(WEB)).press(SAVE, RETRIES)
     assert not review.buttons.keys() & {"Apply", "Commit to git"}
-    for button, said in (("apply", "change it there"), ("commit", "no syncer accepts")):
+    for button, said in (("apply", "change it there"), ("commit", "no sync process can commit")):
         assert said in (await review.post(REVIEW, review.fields | {button: ""})).words
     assert await revision(site) == 2
 

@@ -83,8 +83,8 @@ async def test_mistakes_are_named_and_nothing_typed_is_lost(person: Opener) -> N
     assert page.words.count("did you mean 'n2'?") == 2  # beside the field, too
     assert "Apply" not in (await page.press(SAVE)).buttons
     for typed, said in (
-        ({"text": ["a: [b"], "spec.startup": ["manual"]}, "correct the YAML first"),
-        ({"metadata.labels": ["a", "1", "a", "2", "", ""]}, "a key of its own"),
+        ({"text": ["a: [b"], "spec.startup": ["manual"]}, "until the YAML is corrected"),
+        ({"metadata.labels": ["a", "1", "a", "2", "", ""]}, "a unique key"),
         ({"metadata.name": ["shop"]}, "kind and name cannot change"),
     ):
         page = await editor.press(SAVE, typed)
@@ -230,5 +230,5 @@ async def test_no_input_is_answered_with_a_fault(person: Opener, site: Site) -> 
     ):
         assert (await editor.go(f"/configure/{url}")).status == 400, url
     large = await (await editor.go(WEB)).press(SAVE, {"text": "#" * 2**20})
-    assert "at most 1 MiB" in large.words
+    assert "would exceed 1 MiB" in large.words
     assert await revision(site) == 1

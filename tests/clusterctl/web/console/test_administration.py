@@ -132,6 +132,17 @@ async def test_a_mirror_operation_is_stored_and_audited(
     assert await audited(shop) == [(verb, DISK)]
 
 
+async def test_the_page_of_a_resync_shows_the_progress_of_the_copy(
+    shop: FakeCluster, admin: httpx2.AsyncClient
+) -> None:
+    mirror(shop, ("n2",), stage="joining", copied=1, to_copy=3)
+    form = await planned(admin, "mirror-resync", target=DISK)
+    page = await admin.post("/act/mirror-resync", data=form, follow_redirects=True)
+    assert page.url.path.startswith("/operation/")
+    assert '<progress max="100" value="25.0"' in page.text
+    assert "Last verification" in page.text
+
+
 async def test_data_is_given_up_only_as_shown_and_confirmed(
     shop: FakeCluster, admin: httpx2.AsyncClient
 ) -> None:

@@ -56,7 +56,7 @@ async def test_only_a_fresh_answer_of_the_right_cluster_counts(
             assert (await asked(cluster_of(entry | {"urls": urls}))).url == urls[1]
         for wrong, text in (
             ({"name": "kobe"}, "belongs to cluster osaka"),
-            ({"tokenFrom": {"file": shop.file("old", "expired")}}, "the token is refused"),
+            ({"tokenFrom": {"file": shop.file("old", "expired")}}, "the token was rejected"),
             ({"tokenFrom": {"file": shop.file("two", "two\nlines")}}, "one line"),
             ({"tokenFrom": {"file": str(shop.directory / "none")}}, "cannot read"),
             (

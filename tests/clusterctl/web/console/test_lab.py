@@ -103,7 +103,7 @@ async def each_operation_works(page: Any, lab: Lab) -> None:
     await go(page, "/act/fence-on?target=server/n1")
     await page.locator("#plan button").click()
     await page.locator(".heading .mark.ok").wait_for()
-    await operate(page, "/group/mail", "Stop", "mail stops on n3 and runs nowhere")
+    await operate(page, "/group/mail", "Stop", "mail stops on n3 and stays down")
     await operate(page, "/group/mail", "Start", "mail starts on n3")
     await operate(page, "/server/n3", "Drain", "mail stops on n3 and starts on n2")
     await sees(page, "mail@n2", "online")

@@ -146,7 +146,7 @@ async def test_the_second_of_two_operators_is_told_of_the_first(shop: FakeCluste
         )
     texts = {answer.status_code: answer.text for answer in both}
     assert texts.keys() == {303, 409}
-    assert "has already asked for" in texts[409]
+    assert "has already requested" in texts[409]
     assert len(asked(shop)) == 1
 
 
@@ -211,6 +211,6 @@ def test_only_own_addresses_are_returned_to(text: str) -> None:
 
 
 def test_next_commands_become_buttons_only_if_they_mean_the_same() -> None:
-    assert operation_of("clusterctl undrain n1") == ("undrain", "server/n1")
-    assert operation_of("clusterctl clear server/n1") == ("clear", "server/n1")
+    assert operation_of("clusterctl undrain n1") == ("undrain", "server/n1", "")
+    assert operation_of("clusterctl clear server/n1") == ("clear", "server/n1", "")
     assert operation_of("clusterctl start group/web --preempt") is None

@@ -8,7 +8,7 @@ import pytest
 from clusterctl.access.roles import Role
 from clusterctl.views.failover import ResourceStart, failover_of
 from clusterctl.web.console.frame.moment import Moment
-from clusterctl.web.console.frame.templates import environment, subject_of
+from clusterctl.web.console.frame.templates import environment, operation_of, subject_of
 from reconciler.decide.records import Cordon
 from reconciler.decide.records.logs import LogBatch, ServerUsage
 from reconciler.decide.records.maintenance import CLUSTER, Procedure
@@ -16,7 +16,7 @@ from reconciler.decide.records.sync import Commit, Syncer, SyncState, SyncStatus
 from tests.support.api.given import client_of, site_of
 from tests.support.cli.fixtures import KEYS, FakeCluster
 from tests.support.configure.fixtures import apply
-from tests.support.console.shop import CRASH, GRANT, event, report
+from tests.support.console.shop import CRASH, GRANT, event, mirror, report
 
 
 async def page_of(shop: FakeCluster, path: str, role: Role = Role.ADMIN, *groups: str) -> str:
@@ -62,6 +62,20 @@ def test_a_command_that_only_shows_an_object_becomes_a_link() -> None:
     assert subject_of("clusterctl mirror status db-data") == "mirror/db-data"
     assert subject_of("clusterctl describe notifier/mail") == ""
     assert subject_of("on n2: clusterctl describe server/n1") == ""
+
+
+def test_a_suggested_mirror_command_becomes_a_button_unless_the_server_is_open() -> None:
+    discard = "clusterctl mirror discard data --server"
+    assert operation_of(f"{discard} n1") == ("mirror-discard", "resource/data", "n1")
+    assert operation_of(f"{discard} SERVER") is None
+
+
+async def test_a_copy_links_to_its_mirror_except_on_that_page(shop: FakeCluster) -> None:
+    mirror(shop, ("n2",), stage="joining", copied=1, to_copy=3)
+    assert "Details of mirror/db-data" in await page_of(shop, "/")
+    own = await page_of(shop, "/mirror/db-data")
+    assert "Details of mirror" not in own
+    assert "clusterctl mirror status" not in own
 
 
 async def test_the_overview_has_addresses_monitors_and_visible_relations(shop: FakeCluster) -> None:
