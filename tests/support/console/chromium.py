@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -18,6 +19,14 @@ _ARGUMENTS = (
     "--no-proxy-server",
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*, EXCLUDE *.localhost, EXCLUDE 10.*",
 )
+_ANONYMISE = r"""host => {
+  const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
+  const user = new RegExp(`[\\w.-]+@${RegExp.escape(host)}\\b`, "g");
+  while (texts.nextNode()) {
+    texts.currentNode.data = texts.currentNode.data.replace(user, "alice@desk");
+  }
+}"""
+"""Replaces the user and the machine that run the tests, which the docs must not show."""
 
 
 class Chromium:
@@ -88,6 +97,7 @@ async def screenshot(page: Any, name: str, size: tuple[int, int] = DESK) -> None
     """Save the page in build/screenshots; with SCREENSHOTS=docs also those that the docs show."""
     file = f"console-{name}.png"
     await page.set_viewport_size(_size(size))
+    await page.evaluate(_ANONYMISE, socket.gethostname())
     image = await page.screenshot(
         path=ROOT / "build/screenshots" / file, full_page=True, caret="initial"
     )
