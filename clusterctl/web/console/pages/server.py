@@ -12,11 +12,16 @@ from clusterctl.web.console.frame.live import Query, Values, live_page
 from clusterctl.web.console.frame.moment import Moment
 from clusterctl.web.console.frame.render import render
 from reconciler.decide.records.logs import LogQuery
+from reconciler.decide.records.maintenance import CLUSTER
 
 
 def _values(now: Moment, query: Query) -> Values:
     ref = now.find("Server", query["name"])
     server = now.state.server(ref.name)
+    subjects = [ref.short, *(f"group/{name}" for name in server.groups)]
+    procedure = now.state.records.procedures.get(CLUSTER)
+    if procedure and procedure.is_open and ref.name in procedure.servers:
+        subjects.append(CLUSTER)  # the progress of a reboot is reported for the cluster
     return {
         "ref": ref,
         "server": server,
@@ -24,7 +29,7 @@ def _values(now: Moment, query: Query) -> Values:
         "groups": [one for one in now.groups if one.owner == ref.name],
         "is_drained": bool(cordon_words(ref.name, now.state.records)),
         "told": explain_server(ref.name, now.state.records, now.events),
-        "problems": now.problems(ref.short, *(f"group/{name}" for name in server.groups)),
+        "problems": now.problems(*subjects),
     }
 
 

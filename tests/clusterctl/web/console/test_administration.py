@@ -10,6 +10,7 @@ import pytest
 
 from clusterctl.access.audit import read_audit
 from clusterctl.access.roles import Role
+from clusterctl.views.maintenance import procedure_words
 from reconciler.decide.records import Cordon, StoreLife
 from reconciler.decide.records.maintenance import CLUSTER, Procedure
 from reconciler.decide.records.mirror_status import MirrorStatus
@@ -69,7 +70,11 @@ async def test_a_shutdown_needs_its_plan_and_name_and_can_be_cancelled(
     begun = procedure(shop)
     assert (begun.kind, begun.reboot, begun.who) == (kind, verb == "reboot", "alice")
     assert await audited(shop) == [(verb, target)]
-    assert "/act/shutdown-cancel" in (await admin.get("/")).text
+    for path in ("/", "/server/n3"):
+        page = (await admin.get(path)).text
+        assert "/act/shutdown-cancel" in page
+        assert procedure_words(begun) in page
+        assert "clusterctl status" not in page
     await sent(admin, "shutdown-cancel", await planned(admin, "shutdown-cancel", target="cluster"))
     assert procedure(shop).state == "cancelling"
 

@@ -104,6 +104,8 @@ async def test_clusters_that_break_come_first(shop: FakeCluster, chromium: Chrom
             await page.get_by_text(text).wait_for()
         names = await page.locator("#live h2 a").all_inner_texts()
         assert names == ["shanghai", "osaka", "berlin", "austin", "demo"]
+        details = page.get_by_role("link", name="Details of group/web")
+        assert await details.get_attribute("href") == f"{failing['urls'][0]}/group/web"
         assert (shop.directory / "berlin").read_text() not in await page.content()
         assert await findings(page) == []
         await screenshot(page, "fleet")

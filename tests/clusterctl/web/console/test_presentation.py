@@ -78,6 +78,14 @@ async def test_a_copy_links_to_its_mirror_except_on_that_page(shop: FakeCluster)
     assert "clusterctl mirror status" not in own
 
 
+async def test_the_only_current_side_has_all_data_while_it_is_down(shop: FakeCluster) -> None:
+    mirror(shop, ("n2",))
+    shop.remove(KEYS.session("n2"))
+    shop.remove(KEYS.mirror_status("n2", "db-data"))
+    page = await page_of(shop, "/mirror/db-data")
+    assert re.findall("has all data|may lack data", page) == ["has all data", "may lack data"]
+
+
 async def test_the_overview_has_addresses_monitors_and_visible_relations(shop: FakeCluster) -> None:
     follower = "apiVersion: clusterctl/v1\nkind: Group\nmetadata: {name: cache}\n"
     follower += "spec: {after: [{group: db}]}\n"
