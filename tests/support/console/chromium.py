@@ -23,7 +23,8 @@ _ANONYMISE = r"""host => {
   const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
   const user = new RegExp(`[\\w.-]+@${RegExp.escape(host)}\\b`, "g");
   while (texts.nextNode()) {
-    texts.currentNode.data = texts.currentNode.data.replace(user, "alice@desk");
+    const text = texts.currentNode;
+    text.data = text.data.replace(user, "alice@desk").replace(`from ${host}`, "from desk");
   }
 }"""
 """Replaces the user and the machine that run the tests, which the docs must not show."""

@@ -57,6 +57,14 @@ async def test_a_planned_reboot_is_one_warning_and_hides_nothing_else(
     assert "no answer from store member n3" in page.partition("Related warnings")[2]
 
 
+async def test_a_cluster_shutdown_is_one_warning(shop: FakeCluster) -> None:
+    servers = ("n1", "n2", "n3")
+    shop.put(KEYS.procedure(CLUSTER), Procedure(id="1", kind="cluster shutdown", servers=servers))
+    for name in servers:
+        shop.put(KEYS.cordon(name), Cordon(server=name, who="alice", procedure="1"))
+    assert re.findall(r"Related warnings: (\d)", await page_of(shop, "/")) == ["3"]
+
+
 def test_a_command_that_only_shows_an_object_becomes_a_link() -> None:
     assert subject_of("clusterctl describe server/n1") == "server/n1"
     assert subject_of("clusterctl mirror status db-data") == "mirror/db-data"
