@@ -88,4 +88,4 @@ class Process(MonitorType):
         if view.state is RunnerState.RUNNING:
             return Sample(True, f"process {view.pid} runs")
         output = runners.log_tail(self.resource)
-        return Sample(False, f"its supervisor process is {view.state.value}", output)
+        return Sample(False, f"the supervisor process is {view.state.value}", output)

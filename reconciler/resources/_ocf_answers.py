@@ -72,8 +72,8 @@ def heard_of(said: Sample, epoch: int, before: Heard | None) -> Heard:
         return before or Heard(epoch, True, f"the OCF monitor action could not run: {said.reason}")
     if said.exit_code is None:
         overdue = (before.overdue if before is not None else 0) + 1
-        return Heard(epoch, overdue < _MAX_OVERDUE, f"its monitor: {said.reason}", overdue)
+        return Heard(epoch, overdue < _MAX_OVERDUE, f"monitor action: {said.reason}", overdue)
     if said.exit_code == SUCCESS:
         return Heard(epoch, True)
-    text = f"its monitor: {explained(said.exit_code, said.output)}"
+    text = f"monitor action: {explained(said.exit_code, said.output)}"
     return Heard(epoch, is_running(said), text)

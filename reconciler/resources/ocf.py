@@ -421,7 +421,7 @@ class Ocf(ResourceType):
             return None
         said = await self._ask(place)
         if said.exit_code is None:
-            raise HostError(f"its monitor: {said.reason}")
+            raise HostError(f"monitor action: {said.reason}")
         # Many agents answer with an error on a standby, which lacks the disk with their files.
         if is_running(said):
             return Stray("the OCF monitor action reports the resource as running")

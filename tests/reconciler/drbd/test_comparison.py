@@ -55,7 +55,7 @@ def test_one_that_was_interrupted_found_nothing_out(state: State) -> None:
 def test_a_side_that_was_away_in_between_was_not_compared_to_the_end() -> None:
     """It is back, and got the difference, before anybody looked."""
     found = comparison.looked_at(BEGUN, BOTH, Generations(B, base=A), None)
-    assert found.ended == "the other side is not in sync"
+    assert found.ended == "the mirror's other side is not in sync"
 
 
 def test_it_is_kept_as_it_was() -> None:

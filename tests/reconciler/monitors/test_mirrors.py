@@ -106,8 +106,8 @@ FOUND = {"ended": "done", "different": [0, 1 << 20], "repair": False}
     ("verify", "repair", "asked", "words"),
     [
         (FOUND, "none", 0, "clusterctl mirror resync data --checksum"),
-        (FOUND, "checksum", 1, "2 different parts: the differing blocks are copied again"),
-        (FOUND | {"different": 1}, "checksum", 1, "1 different part:"),
+        (FOUND, "checksum", 1, "2 differing parts: the differing blocks are copied again"),
+        (FOUND | {"different": 1}, "checksum", 1, "1 differing part:"),
         (FOUND | {"different": []}, "checksum", 0, "both sides of the mirror are in sync"),
         (FOUND | {"ended": ""}, "checksum", 0, "both sides of the mirror are in sync"),
         (FOUND | {"repair": True}, "checksum", 0, "both sides of the mirror are in sync"),

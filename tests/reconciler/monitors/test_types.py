@@ -83,7 +83,7 @@ async def test_the_main_process_of_a_resource() -> None:
     assert (await monitor.sample(site(host))).healthy
     host.runners.end("web-server", 3)
     ended = await monitor.sample(site(host))
-    assert (ended.healthy, ended.reason) == (False, "its supervisor process is exited")
+    assert (ended.healthy, ended.reason) == (False, "the supervisor process is exited")
     assert "address already in use" in ended.output
 
 

@@ -143,7 +143,7 @@ async def test_the_next_agent_of_the_cluster_adopts_it_and_asks_later(
     await asyncio.wait_for(later.changed(), 60)
     observed = await later.observe()
     assert observed.state is ResourceState.FAILED
-    assert observed.reason == "its monitor: exit code 1 (error): no route"
+    assert observed.reason == "monitor action: exit code 1 (error): no route"
     await later.close()
 
 

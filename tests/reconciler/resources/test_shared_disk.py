@@ -146,7 +146,7 @@ async def test_a_second_mount_by_hand_is_noticed() -> None:
     await driver.activate(permit())
     assert "only fencing" in (await driver.observe()).reason
     host.volumes.mounts["/mnt"] = DEVICE
-    assert "it is mounted on /mnt, too" in (await driver.observe()).reason
+    assert "the disk is also mounted on /mnt" in (await driver.observe()).reason
     assert (await driver.observe()).is_writable
     await driver.deactivate(1)
     assert host.traces() == ()

@@ -156,7 +156,7 @@ async def test_mariadb_replica(box: Box, watch: Watch) -> None:
     client = MARIADB.replace("3306", "3307")
     source = f"master_host = '127.0.0.1', master_user = 'monitor', master_password = '{PASSWORD}'"
     box.run(f'{client} -e "CHANGE MASTER TO {source}, master_delay = 600"')
-    assert "does not run" in (await watch.sees(replica, "lagging", "warn")).reason
+    assert "is not running" in (await watch.sees(replica, "lagging", "warn")).reason
     box.run(f"{client} -e 'START REPLICA'")
     await watch.comes_to(replica, "ok", "none")
     await watch.sees(spec, "degraded", "warn")
