@@ -75,7 +75,7 @@ BAD = {
         "too old",
     ),
     "stays-down": Bad(
-        "Resource/web-server", PROGRAM, "python3", "typo", "command=[typo]", "web stays down"
+        "Resource/web-server", PROGRAM, "python3", "typo", "command=[typo]", "web would stay down"
     ),
 }
 
