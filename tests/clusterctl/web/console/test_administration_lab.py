@@ -126,9 +126,9 @@ async def test_the_archive_has_the_logs_of_every_server(admin: Admin, tmp_path: 
 
 async def test_a_mirror_is_verified_copied_and_isolated(admin: Admin) -> None:
     await admin.plans(DISK, "Verify")
-    await admin.confirms("both sides are compared")
+    await admin.confirms("both copies are compared")
     await admin.succeeds()
-    await admin.sees("both sides are equal", "#mirror")
+    await admin.sees("both sides are identical", "#mirror")
     await admin.plans(DISK, "Limit the copy rate")
     await admin.chooses("Rate limit", "50.0 MiB/s")
     await admin.confirms("the rate limit applies")
@@ -136,10 +136,10 @@ async def test_a_mirror_is_verified_copied_and_isolated(admin: Admin) -> None:
     await admin.plans(DISK, "Resynchronise")
     await admin.chooses("Method", "Copy everything")
     await admin.confirms("n1 copies all blocks")
-    await admin.succeeds("everything is copied")
+    await admin.succeeds("all data is being copied")
     await asyncio.to_thread(is_in, "in-sync")
     await admin.plans(DISK, "Isolate", "n2")
-    await admin.confirms("n2 is frozen")
+    await admin.confirms("n2 becomes a snapshot")
     await admin.succeeds()
     await asyncio.to_thread(is_in, "alone")
     await admin.plans(DISK, "End the isolation", "n2")
@@ -166,7 +166,7 @@ async def test_an_outdated_side_is_promoted_and_the_other_discarded(admin: Admin
     await admin.page.get_by_label("I accept that acknowledged data may be lost").check()
     await admin.sees("What will happen", "#plan")
     await screenshot(admin.page, "mirror-promote")
-    await admin.confirms("the data on n2 becomes current", "n2")
+    await admin.confirms("the copy on n2 becomes the valid one", "n2")
     await admin.succeeds()
     await asyncio.to_thread(online, "n2")
     assert await asyncio.to_thread(rows, lab, "n2") == {"kept"}
