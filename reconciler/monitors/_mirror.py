@@ -109,7 +109,7 @@ def state_of(monitor: MirrorMonitor, view: EngineView) -> Sample:
 
 def _follows(monitor: MirrorMonitor, view: EngineView, connected: bool, missing: int) -> Sample:
     if view.header.isolated:
-        return monitor.bad("this side of the mirror is detached as a snapshot")
+        return monitor.bad("this side of the mirror is isolated as a snapshot")
     if not connected:
         return monitor.bad("this side of the mirror is not connected to a primary")
     if not view.header.consistent:

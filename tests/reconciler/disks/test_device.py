@@ -35,7 +35,7 @@ def test_a_link_is_followed_and_a_file_is_no_device(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     with pytest.raises(Unusable, match="is not a block device"):
         node_of(str(tmp_path / "file"))
-    with pytest.raises(Unusable, match="is not there"):
+    with pytest.raises(Unusable, match="does not exist"):
         node_of(str(tmp_path / "nobody"))
 
 

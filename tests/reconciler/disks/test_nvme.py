@@ -99,7 +99,7 @@ def test_an_old_key_that_came_back_is_shut_out_again(unit: Namespace) -> None:
     assert not one.write()
     unit.keys.pop("two")
     unit.holder = None
-    assert "gone" in hold(two, NEW)
+    assert "was lost" in hold(two, NEW)
     assert "two" not in unit.keys, "whoever was shut out does not let itself in"
 
 

@@ -19,7 +19,7 @@ BEGUN = Comparison("x", A)
 
 def test_only_two_sides_in_sync_are_compared() -> None:
     assert comparison.why_not(BOTH) == ""
-    assert "send the request to the other side" in comparison.why_not(
+    assert "send the request to the other server" in comparison.why_not(
         replace(BOTH, role="Secondary")
     )
     assert "not in sync" in comparison.why_not(replace(BOTH, peer_disk="Inconsistent"))

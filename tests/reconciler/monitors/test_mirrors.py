@@ -79,7 +79,7 @@ CASES = [
     ),
     (serving(over="the disk cannot be written"), FAULT, "cannot be written"),
     (serving(suspended=True), FAULT, "until the store records"),
-    (following(), OK, "is the secondary"),
+    (following(), OK, "is the mirror's secondary"),
     (following(connected=False), None, "not connected to a primary"),
     (following(replace(HEADER, consistent=False)), WARNING, "this copy is resynchronising"),
     (following(replace(HEADER, isolated=True)), None, "isolated"),

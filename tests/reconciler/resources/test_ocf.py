@@ -215,7 +215,7 @@ async def test_a_missing_agent_and_refused_parameters_are_known_before_a_start(
     host.agents.answers["validate-all"] = said(5, "ocf-exit-reason:no program foo\n")
     (lack,) = (await driver.spec.readiness(driver.place)).lacks
     assert lack.code == "refused"
-    assert lack.detail.endswith("is missing on this server): no program foo")
+    assert lack.detail.endswith("is not installed on this server): no program foo")
     host.inventory.missing.add("heartbeat:Dummy")
     (lack,) = (await driver.spec.readiness(driver.place)).lacks
     assert lack.code == "agent"

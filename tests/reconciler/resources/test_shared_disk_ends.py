@@ -133,7 +133,7 @@ async def test_the_disk_that_was_reserved_is_the_one_that_is_mounted() -> None:
     await driver.prepare()
     host.disks.nodes = ["/dev/sdb", "/dev/sdc"]
     with pytest.raises(
-        ResourceError, match="was /dev/sdb a moment ago, but now points to /dev/sdc"
+        ResourceError, match="pointed to /dev/sdb a moment ago, but now points to /dev/sdc"
     ):
         await driver.activate(permit(4))
     assert host.volumes.systems == []
