@@ -152,7 +152,7 @@ async def test_a_server_without_the_admin_key_says_so(world: World) -> None:
     world.quorum.fate = lambda what, _: Fate(error=Denied() if what == "commit" else None)
     client = await world.client()
     assert await log_in(client, "ann") == 200
-    assert "administrator's key" in (await client.post(f"{V1}/operations", json=MOVE)).text
+    assert "no valid admin key" in (await client.post(f"{V1}/operations", json=MOVE)).text
 
 
 async def test_long_tokens_expire_and_are_swept(world: World) -> None:
