@@ -174,8 +174,9 @@ class TimingSpec(Model):
         default_text="from the profile",
     )
     dead_man: Annotated[Duration, Field(ge=0.5, le=600)] | None = live_field(
-        "Dead-man timeout: a server that has lost the store must stop acting as an owner this "
-        "long after the last confirmed renewal of its store session.",
+        "Dead-man timeout: a server that has lost the store stops acting this long after the last "
+        "confirmed renewal of its store session. Each group's `onStoreLoss` determines whether "
+        "the group keeps running.",
         default=None,
         example="6s",
         default_text="from the profile",

@@ -64,7 +64,7 @@ def _effect(operation: Operation, server: str) -> str:
         case OperationKind.MIRROR_LIMIT:
             return "the rate limit applies until the disk is started again"
         case OperationKind.MIRROR_ISOLATE:
-            return f"the copy on {server} becomes a snapshot; no failover to it is possible"
+            return f"the copy on {server} becomes a snapshot; no failover to it until it rejoins"
         case OperationKind.MIRROR_REJOIN:
             return f"the snapshot on {server} is overwritten, and it becomes the secondary again"
         case OperationKind.MIRROR_DISCARD:

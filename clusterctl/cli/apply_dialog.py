@@ -56,7 +56,7 @@ class ApplyOptions:
 
 _OPTIONS = (
     click.option("--dry-run", is_flag=True, help="Run all checks, but change nothing."),
-    click.option("-y", "--yes", is_flag=True, help="Apply the change even if it stops a service."),
+    click.option("-y", "--yes", is_flag=True, help="Apply even if a service stops or stays down."),
     reason_option("message", "Reason for the change; it is recorded with the revision."),
     click.option(
         "--if-revision",

@@ -104,7 +104,7 @@ class Answers:
                     self._arrived.clear()
                     await self._arrived.wait()
         slow = (
-            f"no answer within {REPLY_TIMEOUT_S:g} s; the server is down, or its agent is too old"
+            f"no answer within {REPLY_TIMEOUT_S:g} s; the server may be down, or its agent too old"
         )
         for server in set(self._query.servers).difference(self.latest):
             self._notes[server] = slow if server in there else "the server's agent is unreachable"

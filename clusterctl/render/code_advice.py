@@ -4,7 +4,7 @@ _BY_PAGE = {
     "guides/changing-specs.md": {
         "E0001": "Check the file's path, and that you have permission to read it.",
         "E0002": "Split the objects into several files or documents.",
-        "E0003": "Save the file as UTF-8, or run `clusterctl convert --encoding NAME` on it.",
+        "E0003": "Save the file as UTF-8, or run `clusterctl convert --encoding NAME --in-place`.",
         "E0004": "Correct the YAML syntax at the reported position. Check indentation and quotes.",
         "E0005": "Remove one of the two keys, or separate two objects with a `---` line.",
         "E0006": "Check the indentation and the brackets; no valid spec is nested this deeply.",
@@ -124,8 +124,8 @@ _BY_PAGE = {
         ),
         "W0612": "Free space on that server, or put the file on another file system.",
         "W0614": (
-            "Create the file system yourself, or set `formatConsent` to let the cluster format the "
-            "disk."
+            "Set `formatConsent` to let the cluster format the blank disk, unless the disk already "
+            "has a file system."
         ),
         "W0640": (
             "Check in the message which data is kept and which is overwritten, and back it up "

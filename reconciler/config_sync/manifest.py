@@ -206,7 +206,7 @@ def skip_emptied(scan: Scan, previous: Manifest) -> Scan:
     Such a folder may be on a disk that is not mounted.
     """
     emptied = {
-        one.path: "the folder is now empty; if that is intended, create one, such as .keep"
+        one.path: "the folder is now empty; if that is intended, create a file, such as .keep"
         for one in empty_folders(scan)
         if any(entry.digest and one.covers(*entry.where) for entry in previous.entries)
     }

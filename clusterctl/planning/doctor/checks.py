@@ -336,10 +336,10 @@ def _fence_drills(context: CheckContext) -> Iterator[Check]:
             continue
         drill, command = context.records.drills.get(name), f"clusterctl fence drill {name}"
         if drill is None:
-            text = f"fencing was never tested; {command} tests it by power-cycling the server"
+            text = f"no drill has run; {command} tests fencing by power-cycling the server"
             yield Check("fence-drill", name, Result.PASS, text)
         elif drill.is_running:
-            text = f"a fencing test is in progress: {drill.step}"
+            text = f"a fence drill is in progress: {drill.step}"
             yield Check("fence-drill", name, Result.PASS, text)
         else:
             when = datetime.fromtimestamp(drill.ended_wall, UTC).strftime("%Y-%m-%d %H:%M UTC")

@@ -31,7 +31,7 @@ def confirm_within(timing: Timing) -> float:
 
 
 def may_freeze(specs: Specs, server: str, group: str) -> bool:
-    """Return whether the group's processes must be frozen while this server is isolated.
+    """Return whether an isolated server must freeze the group when it may have lost it.
 
     Freezing guards against a quick takeover by another server. It is not needed if a takeover
     requires a release by this server, an operator or a timeout, because these take longer. It is

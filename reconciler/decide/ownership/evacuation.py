@@ -39,7 +39,7 @@ def evacuation(case: GroupCase, record: Ownership) -> Cause | GroupPlan | None:
     elif case.spec.failover.mode not in ("auto", "dynamic"):
         stays = "its failover needs an operator's approval"
     elif rests:
-        stays = f"it may not be moved again before {clock_time(record.since_wall + REST_S)}"
+        stays = f"it is not evacuated again before {clock_time(record.since_wall + REST_S)}"
     else:
         return Cause(text, CauseCode.UNHEALTHY)
     reasons = (f"{text}; the group is not moved, because {stays}",)

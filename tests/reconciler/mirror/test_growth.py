@@ -305,7 +305,7 @@ def test_a_device_that_is_too_small_is_not_followed_on_and_says_so(tmp_path: Pat
         a.wait(stage="alone", suspended=False)
         grow(a)
         b.start()
-        eventually(lambda: "cannot have 100663296 bytes" in a.status()["problem"], "it is told")
+        eventually(lambda: "grow to the primary's 100663296" in a.status()["problem"], "it is told")
         assert "only a has all" in str(b.why_not())
 
 

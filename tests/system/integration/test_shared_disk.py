@@ -199,7 +199,7 @@ async def test_swap_and_lvm_and_fstab_are_refused(
     with pytest.raises(ResourceError, match="the device is used as swap space"):
         await driver.activate(permit())
     overwrite(device, 512, b"LABELONE" + bytes(16) + b"LVM2 001" + bytes(480))
-    with pytest.raises(ResourceError, match="a physical volume of LVM"):
+    with pytest.raises(ResourceError, match="an LVM physical volume"):
         await driver.activate(permit())
 
 

@@ -118,7 +118,7 @@ def test_everything_moves_and_leaves_nothing_behind(lab: LabUnderTest) -> None:
         == ""
     )
     assert "written on n2" in ctl("config", "restore", "kiosk-settings", "--to", "v1")
-    assert "n3 may publish" in ctl("config", "allow")
+    assert "n3 may now publish" in ctl("config", "allow")
     bring_to("n1")
     assert sh(lab, "n1", "cat /etc/kiosk/greeting") == "hello"
     events = ctl("events", "-o", "json")

@@ -113,14 +113,14 @@ class Walk:
             await self.page.locator(f"#recipe [name={name}]").fill(value)
         await self.look("group", "found on n1, n2, n3")
         await self.press("Create the group")
-        await sees(self.page, f"{taken} is in use")
+        await sees(self.page, f"{taken} is already in use")
 
     async def resources_and_monitors(self) -> None:
         await self.press("Wizard", "resource/web-address")
         await self.page.locator("#choices-interface option").first.wait_for(state="attached")
         await self.input("address").fill(f"{ADDRESS}/24")
         await self.press("Save to the draft")
-        await self.look("resources", f"{ADDRESS} is not in use")
+        await self.look("resources", f"No machine answers on {ADDRESS}")
         await self.an_agent_offers_its_parameters()
         await self.press("Continue")
         await self.look("monitors", "Suggestions")
