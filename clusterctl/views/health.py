@@ -204,7 +204,8 @@ def _of_cluster(cluster: ClusterState, members: Sequence[MemberHealth]) -> list[
         left = len(members) - len(away) - (len(members) // 2 + 1)
         text = f"no answer from store member {', '.join(away)}"
         if left >= 0:
-            text += f"; {left} more may fail" if left > 0 else "; one more failure loses quorum"
+            survives = f"; failures that the quorum can still survive: {left}"
+            text += survives if left > 0 else "; one more failure loses quorum"
         found.append(Attention(Severity.WARNING, "store", text))
     if alarm := next((member.alarm for member in members if member.alarm), ""):
         text = f"{alarm}: nothing can be started, moved or fenced"

@@ -13,7 +13,7 @@ def outdated(member: MemberFacts, timing: Timing | None) -> list[str]:
     if not set(member.addresses) <= set(member.peer_addresses):
         reasons.append("etcd uses only one network")
     if not member.members_only:
-        reasons.append("etcd's peer port accepts client certificates")
+        reasons.append("etcd's peer port is not restricted to the store's members")
     if not member.bounds_memory:
         reasons.append("etcd's memory use is not limited")
     if member.restart_due:

@@ -65,9 +65,10 @@ async def find_sources(
     seen_here: Collection[str],
     servers: Collection[str],
 ) -> Sources:
-    """Find the archives that hold the resource's files.
+    """Find the archives that hold the resource's files, also under an earlier resource name.
 
-    `seen_here` are the resources with a baseline on this server; `servers` are the group's.
+    `seen_here` are the resources that have synchronised files on this server before. `servers` are
+    those that may run the group.
     """
     if own.head.pending:
         return Sources(own, (own,))

@@ -1,8 +1,8 @@
 """Runs the standby scripts of groups that run on other servers (`decide.local.standby_scripts`).
 
-Each runs once for each epoch, outside the agent, with its own timeout. A script that is no longer
-wanted is killed. Only this agent knows which scripts were run. So after a restart of the agent, the
-scripts of groups that run elsewhere run again, as a recovery.
+Each script runs once whenever its group gets a new owner, in its own process and with its own
+timeout. A script that is no longer wanted is killed. A restarted agent does not know which scripts
+have run, so it runs them again, and tells them that the reason is a recovery.
 """
 
 import asyncio

@@ -71,7 +71,7 @@ class DeadMan:
         self._boot_id = boot_id
 
     def register(self, entries: Sequence[Mapping[str, Any]], now: float) -> None:
-        """Replace the kill list. Raises `ValueError` for a malformed entry."""
+        """Replace the processes and addresses to end at the deadline. Raises `ValueError`."""
         for entry in entries:
             check_entry(entry)
         self._entries = [dict(entry) for entry in entries]

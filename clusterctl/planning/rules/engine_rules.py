@@ -58,7 +58,7 @@ def check_engines(
             and _uses(proposal.new, mirrors[name])
         ):
             text = (
-                f"mirror {name} was built with another engine: write engine: {was}, or make a new "
+                f"mirror {name} was built with another engine; set `engine: {was}`, or make a new "
                 "mirror with another name and disk"
             )
             is_meant = "engine" in proposal.new.resources[name].spec.model_fields_set

@@ -110,7 +110,7 @@ def _mismatch(change: Change, former: _Former, name: str, now: Mirror) -> tuple[
     is_change = former.name != name or (was is not None and was.engine != now.engine)
     if is_change and engine not in (None, now.engine):
         text = f"these disks were mirrored as {former.name} with another engine"
-        return f"{text}: write engine: {engine}, or use other disks", "E0319"
+        return f"{text}; set `engine: {engine}`, or use other disks", "E0319"
     if was is not None and was.metadata != now.metadata:
         return f"the metadata of {former.name} cannot be moved: keep its metadataFile", "E0330"
     if moved := move(was.volumes if was else layout(former.record.volumes or ()), now.volumes):

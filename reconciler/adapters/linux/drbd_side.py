@@ -361,7 +361,7 @@ def refuse_other_engine(plan: MirrorPlan) -> None:
     other = "own" if plan.engine == "drbd" else "drbd"
     if _is_written(files[other]) and not _is_written(files[plan.engine]):
         raise HostError(
-            f"{plan.data} was set up with another engine: write engine: {other}, or give up the "
+            f"{plan.data} was set up with another engine; set `engine: {other}`, or give up the "
             f"data of this side by removing {files[other]}"
         )
 

@@ -276,7 +276,7 @@ class LinuxNetwork:
         if not permit.is_valid():
             self._remove(held)
             raise PermitExpired(
-                f"the permit for epoch {permit.epoch} expired while adding the address"
+                "this server lost the right to run the group, so it removed the address again"
             )
 
     def _remove(self, held: HeldAddress) -> None:

@@ -169,7 +169,7 @@ class LinuxRunners:
             else:
                 await self._stop(name, permit.epoch, StopPlan(grace_s=0.0))
             raise PermitExpired(
-                f"the permit for epoch {permit.epoch} expired while starting {name}"
+                f"this server lost the right to run the group while it was starting {name}"
             )
 
     async def _ready(self, job: dict[str, Any]) -> Line:

@@ -91,7 +91,7 @@ def test_what_was_created_without_the_store_is_refused(
     cluster.store_errors.clear()
     for command in ("diff", "apply"):
         result = piped(cluster, blind.out, command)
-        assert (result.code, "write engine: drbd" in result.err) == (2, True)
+        assert (result.code, "set `engine: drbd`" in result.err) == (2, True)
 
 
 @both_ways

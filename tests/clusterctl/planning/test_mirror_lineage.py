@@ -58,8 +58,8 @@ def test_changes_that_would_strand_the_data_are_refused(served: FakeCluster) -> 
     for text, reason in (
         (devices(DATA, n2="/dev/vg0/new"), f"only on {DEVICE} of n2"),
         (devices(RENAMED, n1="/dev/vg0/new"), "two changes separately"),
-        (f"{DATA}  engine: drbd\n", "write engine: own"),
-        (f"{RENAMED}  engine: drbd\n", "write engine: own"),
+        (f"{DATA}  engine: drbd\n", "set `engine: own`"),
+        (f"{RENAMED}  engine: drbd\n", "set `engine: own`"),
         (f"{DATA}  metadataFile: /var/meta\n", "keep its metadataFile"),
         (RENAMED.replace("64MiB", "32MiB"), "cannot shrink"),
     ):

@@ -149,7 +149,9 @@ async def test_only_the_current_epoch_publishes(
     servers.write(a="late")
     await driver.deactivate(1)
     assert await servers.published() == {}
-    assert "no longer owns group web at epoch 1" in told(driver, "config_not_published")[0]["reason"]
+    assert (
+        "no longer owns group web at epoch 1" in told(driver, "config_not_published")[0]["reason"]
+    )
 
 
 async def test_an_interrupted_publication_fails_no_stop_and_leaks_nothing(

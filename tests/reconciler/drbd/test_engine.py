@@ -190,7 +190,7 @@ async def test_no_engine_begins_anew_on_the_disk_of_the_other_one(
     plan = MirrorPlan("data", "n1", "n2", f"{tmp_path}/d", f"{tmp_path}/m", 1 << 26, 7788, (), ())
     engines = LinuxMirrorEngines(tmp_path, None, "boot")
     for _ in "12":
-        with pytest.raises(HostError, match=f"write engine: {was}, .* removing .*/{file}$"):
+        with pytest.raises(HostError, match=f"set `engine: {was}`, .* removing .*/{file}$"):
             await engines.ensure(replace(plan, engine=now))
     assert world.kernel.told == []
     assert [name for name in ("d", "m", "m.drbd") if (tmp_path / name).exists()] == [file]
