@@ -1,7 +1,7 @@
 """A hybrid disk under several faults at once. A fifth server keeps the store's majority.
 
-After each attack, both roles are filled, both sides of the mirror are in sync, and no acknowledged row is
-missing.
+After each attack, both roles are filled, both sides of the mirror are in sync, and no acknowledged
+row is missing.
 """
 
 import json
