@@ -39,6 +39,7 @@ class PeerView:
     agent_alive: bool | None = None
     distant: bool = False
     generation: int = 0
+    pair: str = ""  # see `pair.word`
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +85,7 @@ class PeersView:
     thawed_at: Mapping[str, float] = field(default_factory=dict)
     self_fencing: bool | None = None
     unheard_since: Mapping[str, float] = field(default_factory=dict)
+    carries_pair: bool = True  # False for a daemon of a release without pairs
 
     def was_frozen(self, since: float, group: str | None = None) -> bool:
         """Return whether the group (by default, any group) has been frozen since that time.

@@ -67,3 +67,10 @@ class Peers(Protocol):
         also the agent's sign of life. The heartbeats carry the store's `generation`.
         """
         ...
+
+    def tell_pair(self, word: str, *, keeps: bool) -> None:
+        """Have the heartbeats carry this server's state in a pair; see `decide.pair.word`.
+
+        While `keeps` is set, the heartbeat daemon acts as if it heard a majority.
+        """
+        ...

@@ -80,6 +80,7 @@ class Peer:
     store: str = "unknown"
     agent_alive: bool | None = None
     generation: int = 0
+    pair: str = ""
     missed: dict[str, int] = field(default_factory=dict)
     suspect: bool = False
     silent: bool = False
@@ -249,7 +250,7 @@ class Judge:
         if not _is_unchanged(peer, beat):
             peer.silent_there, peer.suspect_there = beat.silent, beat.suspect
             peer.store, peer.agent_alive, peer.expects = beat.store, beat.agent_alive, beat.expects
-            peer.generation = beat.generation
+            peer.generation, peer.pair = beat.generation, beat.pair
             self._dirty = True
 
     # -- our own lateness -----------------------------------------------------------------------
@@ -438,6 +439,7 @@ class Judge:
                     peer.store,
                     peer.agent_alive,
                     peer.generation,
+                    peer.pair,
                     [
                         path
                         for path, missed in peer.missed.items()
@@ -456,5 +458,5 @@ def _is_unchanged(peer: Peer, beat: Heartbeat) -> bool:
         and (beat.boot_id, beat.keys, beat.expects) == (peer.boot_id, peer.keys, peer.expects)
         and (beat.silent, beat.suspect) == (peer.silent_there, peer.suspect_there)
         and (beat.store, beat.agent_alive) == (peer.store, peer.agent_alive)
-        and beat.generation == peer.generation
+        and (beat.generation, beat.pair) == (peer.generation, peer.pair)
     )

@@ -68,6 +68,7 @@ class Heartbeat:
     expects: bool = True
     alarm: int = 0
     generation: int = 0
+    pair: str = ""  # see `reconciler.decide.pair.word`
 
 
 class KeyRing:
@@ -179,6 +180,8 @@ def _body(beat: Heartbeat) -> bytes:
         fields |= {"expects": beat.expects, "alarm": beat.alarm}
     if beat.generation:
         fields["generation"] = beat.generation
+    if beat.pair:
+        fields["pair"] = beat.pair
     return _encode(fields).encode()
 
 
@@ -202,6 +205,7 @@ def _parse(body: bytes) -> Heartbeat:
             expects=bool(fields.get("expects", True)),
             alarm=int(fields.get("alarm", 0)),
             generation=int(fields.get("generation", 0)),
+            pair=_text(fields.get("pair", "")),
         )
     except (ValueError, KeyError, TypeError) as error:
         raise Refused("malformed") from error

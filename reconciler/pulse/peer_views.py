@@ -31,6 +31,7 @@ def _without_reports(judge: Judge, name: str, now: float) -> dict[str, Any]:
         "store": peer.store,
         "agent_alive": peer.agent_alive,
         "generation": peer.generation,
+        "pair": peer.pair,
     }
 
 

@@ -44,15 +44,15 @@ _OVERLOADED = (
 )
 
 Seal = Callable[[int], bytes]
-Told = tuple[frozenset[str], frozenset[str], str, bool, int]
-"""What our heartbeats report: silent peers, suspect peers, store, agent, store generation."""
+Told = tuple[frozenset[str], frozenset[str], str, bool, int, str]
+"""What our heartbeats report: silent peers, suspect peers, store, agent, generation, pair."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Summary:
     """Cached values derived from the peers' states and the agent's last report."""
 
-    told: Told = (frozenset(), frozenset(), "unknown", False, 0)
+    told: Told = (frozenset(), frozenset(), "unknown", False, 0, "")
     majority: bool | None = None
     linked: bool | None = None
     storeless: bool = False
@@ -99,6 +99,7 @@ class Pulse:
         self._summed_up: object = None
         self._share = Share(now, time.thread_time())
         self._store, self._generation = "unknown", 0
+        self._pair = "", False  # the word for the peer, and whether this server has a spare vote
         self._reported_at: float | None = None
         self._sent: object = None
         self._tick_at = now
@@ -193,7 +194,7 @@ class Pulse:
             return
         agent_alive = self._agent_alive(now)
         is_fresh = now - self._dead_man.proven_at <= configuration.dead_man / 2
-        basis = judge.judgements, self._store, self._generation, agent_alive, is_fresh
+        basis = judge.judgements, self._store, self._generation, agent_alive, is_fresh, self._pair
         if basis == self._summed_up and now < self._neighbours.due:
             return
         self._summed_up, self._outgoing = basis, {}
@@ -211,8 +212,11 @@ class Pulse:
         ticks_only = may_wait and count > 0 and len(judge.peers) > _MANY_PEERS
         usual = judge.hears_majority(now), judge.is_linked(now)
         majority, linked = judge.despite_pauses(now) if count else usual
+        word, keeps = self._pair
+        if keeps:  # the peer can take a group only after it has proven this server off
+            majority, linked = (None if known is None else True for known in (majority, linked))
         self._summary = _Summary(
-            told=(silent, suspect, store, agent_alive, self._generation),
+            told=(silent, suspect, store, agent_alive, self._generation, word),
             majority=majority,
             linked=linked,
             storeless=judge.is_storeless(self._store),
@@ -280,7 +284,7 @@ class Pulse:
         configuration, keys, judge = self._configuration, self._keys, self._judge
         if configuration is None or keys is None or judge is None:
             return []
-        told = silent, suspect, store, agent_alive, generation = self._summary.told
+        told = silent, suspect, store, agent_alive, generation, word = self._summary.told
         neighbours, found = self._neighbours, []
         for name in path.settings.peers:
             if name not in neighbours.recipients:
@@ -306,6 +310,7 @@ class Pulse:
                     expects=expects,
                     alarm=neighbours.alarm,
                     generation=generation,
+                    pair=word,
                 )
                 known = self._sealers[path.name, name] = content, keys.sealer(beat, peer.keys)
             found.append((name, known[1]))
@@ -420,6 +425,10 @@ class Pulse:
             if op == "report":
                 self._report(message, now)
                 return {"op": "reported"}
+            if op == "pair":
+                self._pair = str(message["word"]), bool(message["keeps"])
+                self._announce(now)
+                return {"op": "pair-set"}
             if op == "register-kill":
                 self._dead_man.register(message["entries"], now)
                 return {"op": "registered", "entries": len(message["entries"])}
@@ -462,6 +471,10 @@ class Pulse:
         self._generation = int(message.get("generation", self._generation))
         if (sent_at := message["proven_at"]) is not None:
             self._dead_man.prove(float(sent_at), now)
+        self._announce(now)
+
+    def _announce(self, now: float) -> None:
+        """Send heartbeats at once if their content has changed."""
         self._sum_up(now)
         if self._summary.told != self._sent:
             self._beat(now)
@@ -565,6 +578,7 @@ class Pulse:
             "deadline": self._configuration.dead_man if self._configuration else 0.0,
             "watchdog": self._watchdog.summary(now),
             "contact": self._freezing.summary(),
+            "carries_pair": True,
             "peers": {},
         }
         if judge is None:

@@ -116,6 +116,7 @@ class PulsePeers:
         self._watchdog_sent_at = clock.now()
         self._lent = LentWatchdog()
         self._hold: bool | None = None
+        self._pair: dict[str, Any] | None = None
         self._view = PeersView(taken_at=clock.now())
         self._status = PulseStatus()
         self._waking = waking_parts(self._view, self._status)
@@ -178,6 +179,11 @@ class PulsePeers:
         groups are still frozen.
         """
         self._send({"op": "end-frozen", "groups": list(groups)})
+
+    def tell_pair(self, word: str, *, keeps: bool) -> None:
+        """See `ports.peers.Peers.tell_pair`. This is repeated after each reconnect."""
+        self._pair = {"op": "pair", "word": word, "keeps": keeps}
+        self._send(self._pair)
 
     # -- beyond the port ------------------------------------------------------------------------
 
@@ -312,6 +318,8 @@ class PulsePeers:
         self._sign_at = self._clock.now()
         asyncio.get_running_loop().add_reader(sock.fileno(), self._readable)
         self._send_watchdog()
+        if self._pair is not None:
+            self._send(self._pair)
         if self._configuration is not None:
             self._send(self._configuration.message())
         if self._hold is not None:
@@ -480,7 +488,9 @@ class PulsePeers:
 
     def _is_alive(self) -> bool:
         """Return whether the heartbeat daemon's last view of the peers arrived recently enough."""
-        return self._is_reporting() and self._configured.is_set()
+        # A pair's agent that starts without the store relies on its predecessor's configuration.
+        is_inherited = self._configuration is None and self._pair is not None and self._view.peers
+        return self._is_reporting() and (self._configured.is_set() or bool(is_inherited))
 
     def _is_reporting(self) -> bool:
         fresh = self._clock.now() - self._view.taken_at <= self._promise()

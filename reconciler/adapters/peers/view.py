@@ -57,6 +57,7 @@ def parse_view(message: dict[str, Any], *, pulse_alive: bool = False) -> PeersVi
         thawed_at=contact.get("thawed", {}),
         self_fencing=message["dead_man"].get("self_fencing"),
         unheard_since=message.get("unheard_since", {}),
+        carries_pair=message.get("carries_pair", False),
     )
 
 
@@ -85,6 +86,7 @@ def _parse_peer(name: str, raw: dict[str, Any], servers: tuple[str, ...]) -> Pee
         agent_alive=raw["agent_alive"],
         distant=raw.get("distant", False),
         generation=raw.get("generation", 0),
+        pair=raw.get("pair", ""),
     )
 
 
@@ -134,7 +136,7 @@ def waking_parts(view: PeersView, status: PulseStatus) -> object:
     peers = [
         (
             (p.server, p.suspect, p.silent, p.boot_id, p.sees_silent, p.store, p.agent_alive),
-            p.generation,
+            (p.generation, p.pair),
             [(name, path.missed >= 2) for name, path in sorted(p.paths.items())],
         )
         for p in view.peers.values()
