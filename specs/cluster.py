@@ -1,8 +1,11 @@
 """Defines the kind Cluster, which holds the networks and timings of the whole cluster."""
 
+import ipaddress
 import math
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Annotated, ClassVar, Literal, TypeVar
+from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, Field
 
@@ -256,6 +259,41 @@ class RebootLimitSpec(Model):
     )
 
 
+def _target(text: str) -> str:
+    with suppress(ValueError):
+        if "://" not in text:
+            return str(ipaddress.ip_address(text))
+        parts = urlsplit(text)
+        is_plain = text.isascii() and text.isprintable() and " " not in text and "@" not in text
+        if parts.scheme in ("http", "https") and parts.hostname and parts.port != 0 and is_plain:
+            return text
+    raise ValueError(
+        f"{text[:80]!r} is neither an IP address nor a URL such as http://10.77.2.1/, without "
+        "user and password"
+    )
+
+
+class PairSpec(Model):
+    """Chooses which of two servers wins when they lose contact. It never replaces a proof."""
+
+    targets: tuple[Annotated[str, Field(max_length=2000), AfterValidator(_target)], ...] = (
+        live_field(
+            "Addresses to ping, and HTTP URLs to request, such as the clients' gateway. A server "
+            "that reaches one of them fences before a server that reaches none.",
+            default=(),
+            max_length=8,
+            example=["10.77.2.1", "http://10.77.2.5/"],
+            default_text="the server with more groups fences first",
+        )
+    )
+    fence_delay: Annotated[Duration, Field(ge=0.5, le=120)] | None = live_field(
+        "Time by which the other server delays its fence, so that only one is powered off.",
+        default=None,
+        example="5s",
+        default_text="twice the power-off time in the last drill, at least 1s",
+    )
+
+
 class ClusterSpec(Model):
     """The settings that apply to the whole cluster."""
 
@@ -282,6 +320,11 @@ class ClusterSpec(Model):
     timing: TimingSpec = live_field(
         "Intervals and timeouts for heartbeats, challenges, sessions and the dead-man timer.",
         default_factory=TimingSpec,
+    )
+    pair: PairSpec | None = live_field(
+        "For a cluster of two servers: which of them wins a network partition.",
+        default=None,
+        default_text="the server with more groups",
     )
     reboot_limit: RebootLimitSpec = live_field(
         "Limits how often a server may take a final action, such as a reboot. Resets by fencing, "

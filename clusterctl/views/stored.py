@@ -39,6 +39,7 @@ from reconciler.decide.records.links import LinkReport
 from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.notices import Delivery, ListenerStatus, PostedFailure
+from reconciler.decide.records.pair import Spare, Vote
 from reconciler.decide.records.preparations import Prepared
 from reconciler.decide.records.readiness import Inquiry, Lack, ReadinessWarning, ServerReadiness
 from reconciler.decide.records.server_keys import ServerKeys
@@ -64,6 +65,8 @@ class StoredRecords:
     coordinator: Coordinator | None = None
     fence_slot: FenceIntent | None = None
     store_life: StoreLife | None = None
+    spare: Spare | None = None
+    pair: Mapping[str, Vote] = field(default_factory=dict)
     sync_status: SyncStatus | None = None
     sync_control: SyncControl | None = None
     syncers: Mapping[str, Syncer] = field(default_factory=dict)
@@ -241,6 +244,7 @@ def read_records(keys: Keys, items: Iterable[tuple[str, bytes]]) -> StoredRecord
         coordinator=reader.one(("run", "coordinator"), Coordinator),
         fence_slot=_open(reader.one(("run", "fence-slot"), FenceIntent)),
         store_life=reader.one(("run", "store"), StoreLife),
+        spare=reader.one(("run", "spare"), Spare),
         sync_status=reader.one(("run", "sync", "status"), SyncStatus),
         sync_control=reader.one(("run", "sync", "control"), SyncControl),
         syncers=reader.named("sync/syncers", Syncer),

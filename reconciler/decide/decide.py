@@ -88,6 +88,7 @@ from reconciler.decide.servers.promises import (
     own_promise,
 )
 from reconciler.decide.servers.proofs import proof_of_stop
+from reconciler.decide.servers.spare_vote import is_unchecked
 from reconciler.decide.servers.store_leader import POLL_INTERVAL_S, better_leader, members_known
 from reconciler.decide.servers.store_life import doubt, forget_owner, plan_store, waiting
 from reconciler.decide.settled import Settled
@@ -129,7 +130,7 @@ def decide_in_steps(snapshot: Snapshot, settled: Settled | None = None) -> Steps
     mine = role(snapshot)
     if unreadable(snapshot, keys.coordinator, keys.fence_slot) is not None:
         mine = Role.NONE  # a newer coordinator may exist, or be fencing us
-    if doubt(snapshot) is not None:
+    if doubt(snapshot) is not None or is_unchecked(snapshot):
         mine = Role.NONE
     fencing = plan_fencing(snapshot, keys, mine, cold=barrier_reason(snapshot) is not None)
     local = plan_local(snapshot, keys)

@@ -77,6 +77,13 @@ class Keys:
     def member_restart(self) -> str:
         return f"{self.root}run/member-restart"
 
+    @property
+    def spare(self) -> str:
+        return f"{self.root}run/spare"
+
+    def vote(self, server: str) -> str:
+        return f"{self.root}run/pair/{server}"
+
     def hold(self, server: str) -> str:
         return f"{self.root}run/holds/{server}"
 

@@ -43,6 +43,7 @@ from reconciler.decide.records.links import LinkReport
 from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.notices import Delivery, PostedFailure
+from reconciler.decide.records.pair import Spare, Vote
 from reconciler.decide.records.preparations import Prepared
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
 from reconciler.decide.records.strays import StrayReport
@@ -296,6 +297,21 @@ class PastAction:
 
 
 @dataclass(frozen=True, slots=True)
+class PairStanding:
+    """What the protocol of the spare vote means for this server's other decisions.
+
+    `keeps` means that it is armed or has the vote, which counts as hearing a majority. `unchecked`
+    means that it must not act before it has compared its history with its peer's. `compared` means
+    that both were the same, so that a mirror may be copied. `fork` says how they differ.
+    """
+
+    keeps: bool = False
+    unchecked: bool = False
+    compared: bool = True
+    fork: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class Snapshot:
     """The complete input of a decision: stored records, heartbeats, local state and the time.
 
@@ -359,6 +375,9 @@ class Snapshot:
     store_id: str = ""
     known_store: KnownStore | None = None
     store_life: Stored[StoreLife] | None = None
+    spare: Stored[Spare] | None = None
+    pair: Mapping[str, Stored[Vote]] = field(default_factory=dict)
+    pair_standing: PairStanding = PairStanding()
     cordons: Mapping[str, Stored[Cordon]] = field(default_factory=dict)
     holds: Mapping[str, Stored[Hold]] = field(default_factory=dict)
     promises: Mapping[str, Stored[Promise]] = field(default_factory=dict)

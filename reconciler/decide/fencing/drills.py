@@ -1,10 +1,16 @@
 """Selects the servers to power off for a fence drill, a real test of their fencing."""
 
+import hashlib
+import json
+from collections.abc import Mapping
+from typing import Any
+
 from reconciler.decide.actions import Advice
 from reconciler.decide.fencing.attempts import is_tried
-from reconciler.decide.records import DrillStep, OperationKind
+from reconciler.decide.records import Drill, DrillStep, Identity, OperationKind
 from reconciler.decide.servers.drain import cordon_of, groups_on, is_leaving
 from reconciler.decide.snapshot import Snapshot
+from specs.server import Server
 
 
 def drilled(snapshot: Snapshot, server: str) -> bool:
@@ -14,6 +20,33 @@ def drilled(snapshot: Snapshot, server: str) -> bool:
     """
     stored = snapshot.drills.get(server)
     return stored is not None and stored.record.is_running
+
+
+def device_digest(level: Mapping[str, Any]) -> str:
+    """Return a digest of a fence level's spec. A new timeout does not call for a new drill."""
+    fields = {name: value for name, value in level.items() if name != "timeout"}
+    return hashlib.sha256(json.dumps(fields, sort_keys=True, default=str).encode()).hexdigest()[:12]
+
+
+def drilled_levels(snapshot: Snapshot, server: str) -> tuple[int, ...]:
+    """Return the fence levels that have powered off the server's present machine in a drill."""
+    drill, identity = snapshot.drills.get(server), snapshot.identities.get(server)
+    spec = snapshot.specs.servers.get(server)
+    return levels_proven(
+        spec, drill.record if drill else None, identity.record if identity else None
+    )
+
+
+def levels_proven(
+    server: Server | None, drill: Drill | None, identity: Identity | None
+) -> tuple[int, ...]:
+    """Return what `drilled_levels` returns, from the records themselves."""
+    if server is None or server.spec.fencing is None or drill is None:
+        return ()
+    if drill.uuid != (identity.uuid if identity else ""):
+        return ()
+    levels = enumerate(server.spec.fencing.levels)
+    return tuple(number for number, level in levels if device_digest(level) in drill.proven)
 
 
 def drills_asked(snapshot: Snapshot) -> list[str]:

@@ -52,6 +52,12 @@ from reconciler.decide.servers.pause import (
     is_spared,
     still_unpaused,
 )
+from reconciler.decide.servers.spare_vote import (
+    is_pair,
+    must_yield,
+    spare_can_replace,
+    spare_replaces,
+)
 from reconciler.decide.servers.store_life import in_doubt
 from reconciler.decide.snapshot import Snapshot, StoreMember
 from specs.scalars import parse_duration
@@ -334,6 +340,9 @@ def _choose_intent(
         if reason is not None:
             blocked.append((victim, reason.text))
             continue
+        if _awaits_spare(snapshot, victim):
+            blocked.append((victim, f"waiting for {victim} to hand over the spare vote"))
+            continue
         due = retry_at(snapshot, victim)
         if due > snapshot.now:
             record = snapshot.fences[victim].record
@@ -343,6 +352,13 @@ def _choose_intent(
             continue
         return _intent(snapshot, keys, victim), blocked, retries
     return None, blocked, retries
+
+
+def _awaits_spare(snapshot: Snapshot, victim: str) -> bool:
+    """Return whether a healthy server of a pair is still to yield, so that the store stays up."""
+    is_yielding = is_pair(snapshot) and must_yield(snapshot, victim)
+    is_online = standing(snapshot, victim) is Standing.ONLINE
+    return is_yielding and is_online and not spare_replaces(snapshot, victim)
 
 
 def obstacle(snapshot: Snapshot, victim: str) -> Obstacle | None:
@@ -356,6 +372,8 @@ def obstacle(snapshot: Snapshot, victim: str) -> Obstacle | None:
     needed = (keys.session(victim), keys.fence(victim), keys.challenge(victim), keys.answer(victim))
     if (problem := unreadable(snapshot, *needed)) is not None:
         return Obstacle(problem, passes=False)
+    if spare_can_replace(snapshot, victim):
+        return None
     others = [m for m in snapshot.store_members if m.server != victim]
     answering = sum(_answers_now(snapshot, member) for member in others)
     if answering * 2 <= len(snapshot.store_members):
@@ -406,7 +424,7 @@ def _intent(snapshot: Snapshot, keys: Keys, victim: str) -> Write:
     level = (failed // len(choices)) % levels
     slot = snapshot.fence_slot
     why = _why(snapshot, victim)
-    off_s = _power_off_s(levels_in_force(snapshot.specs, victim)[level] if fencing else {})
+    off_s = power_off_s(levels_in_force(snapshot.specs, victim)[level] if fencing else {})
     record = FenceIntent(
         victim=victim,
         covers=boots_of(snapshot, victim),
@@ -440,7 +458,7 @@ def _intent(snapshot: Snapshot, keys: Keys, victim: str) -> Write:
     )
 
 
-def _power_off_s(level: Mapping[str, Any]) -> float:
+def power_off_s(level: Mapping[str, Any]) -> float:
     """Return the number of seconds that a power-off through this fence level may take."""
     timeout = level.get("timeout")
     return parse_duration(str(timeout)) if timeout is not None else POWER_OFF_S

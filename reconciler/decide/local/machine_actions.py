@@ -16,6 +16,7 @@ from reconciler.decide.records.maintenance import pause_words
 from reconciler.decide.servers.drain import in_procedure
 from reconciler.decide.servers.membership import Standing, session_proven, standing
 from reconciler.decide.servers.pause import pause_on
+from reconciler.decide.servers.spare_vote import spare_can_replace
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import is_recent
 from specs.group import Group
@@ -60,7 +61,7 @@ def needed_here(snapshot: Snapshot) -> str:
     online = sum(standing(snapshot, name) is Standing.ONLINE for name in staying)
     if online == 0:
         return "this is the last healthy server"
-    if online * 2 <= len(others) + 1:
+    if online * 2 <= len(others) + 1 and not spare_can_replace(snapshot, snapshot.me):
         return "the other servers would have no majority without this one"
     return ""
 

@@ -40,7 +40,7 @@ from reconciler.decide.servers.membership import (
 )
 from reconciler.decide.servers.pause import pause_of_group, pause_on
 from reconciler.decide.servers.promises import broken_promise
-from reconciler.decide.servers.store_life import RESTORED, doubt, first_epoch, is_replaced
+from reconciler.decide.servers.store_life import FORKED, RESTORED, doubt, first_epoch, is_replaced
 from reconciler.decide.snapshot import LocalGroup, Snapshot
 
 RESETS_AN_HOUR = 1
@@ -218,7 +218,9 @@ def _keep_in_doubt(snapshot: Snapshot) -> dict[str, LocalWant]:
 
     The groups still stop if this server is isolated, or if the cluster has moved to another store.
     """
-    if is_replaced(snapshot):
+    if snapshot.pair_standing.fork:
+        cause = Cause(FORKED)
+    elif is_replaced(snapshot):
         cause = Cause(RESTORED)
     elif is_isolated(snapshot):
         cause = Cause("this server is isolated from the cluster")

@@ -81,7 +81,7 @@ def _is_kept(snapshot: Snapshot, group: str, epoch: int) -> bool:
         and not (peers.paused or peers.condemned or group in peers.frozen)
         and not _may_have_missed_a_fence(snapshot)
         and hears_majority(snapshot)
-        and (hearing + 1) * 2 > len(snapshot.specs.servers)
+        and ((hearing + 1) * 2 > len(snapshot.specs.servers) or snapshot.pair_standing.keeps)
     )
 
 

@@ -11,10 +11,11 @@ from reconciler.decide.ownership.departures import drain_targets, followers_on
 from reconciler.decide.ownership.readiness import lacking
 from reconciler.decide.ownership.relations import online_on
 from reconciler.decide.records import MonitorState, Wanted
-from reconciler.decide.servers.drain import groups_on
+from reconciler.decide.servers.drain import groups_on, is_leaving
 from reconciler.decide.servers.going_down import about_to_be_fenced
 from reconciler.decide.servers.membership import Standing, slot_open, standing
 from reconciler.decide.servers.pause import pause_of
+from reconciler.decide.servers.spare_vote import partner, spare_can_replace, spare_replaces
 from reconciler.decide.snapshot import Snapshot
 
 _UNHEALTHY = (MonitorState.SUSPECT, MonitorState.FAULTY, MonitorState.PARKED)
@@ -72,6 +73,11 @@ def about_quorum(snapshot: Snapshot, server: str) -> Iterator[str]:
     """Yield the reasons why the cluster would lose its quorum without this server."""
     if slot_open(snapshot) or any(about_to_be_fenced(snapshot)):
         yield "a server is being fenced"
+    if (other := partner(snapshot, server)) is not None:
+        is_enough = spare_replaces if is_leaving(snapshot, server) else spare_can_replace
+        if not is_enough(snapshot, server) or standing(snapshot, other) is not Standing.ONLINE:
+            yield f"the store would lose its quorum: {other} does not have the spare vote"
+        return
     members, servers = snapshot.store_members, snapshot.specs.servers
     answering = sum(m.server != server and m.answered_at is not None for m in members)
     if answering * 2 <= len(members):

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from reconciler.decide.actions import Advice, Reason, Write
 from reconciler.decide.fencing.attempts import is_tried
-from reconciler.decide.fencing.drills import why_in_use
+from reconciler.decide.fencing.drills import device_digest, why_in_use
 from reconciler.decide.fencing.plan import fences_requested, obstacle
 from reconciler.decide.fencing.power_on import gave_up
 from reconciler.decide.keys import Keys
@@ -61,6 +61,7 @@ class _Case:
                 "passed": passed,
                 "detail": detail,
                 "ended_wall": self.snapshot.wall,
+                "proven": _proven(drill.record, step, passed),
                 "nonce": "",
             }
         )
@@ -76,6 +77,13 @@ class _Case:
         if isinstance(found, Advice):
             result = Advice(before + found.text, found.next_command)
         return finish(self.snapshot, self.keys, self.stored, passed, result), [end]
+
+
+def _proven(drill: Drill, step: DrillStep, passed: bool) -> tuple[str, ...]:
+    """Return the devices that count as drilled after this drill. A failed power-off voids all."""
+    if passed:
+        return tuple(dict.fromkeys((*drill.proven, drill.device)))
+    return () if step is DrillStep.OFF and drill.detail else drill.proven
 
 
 def drill_step(
@@ -137,8 +145,13 @@ def _begin(case: _Case) -> tuple[Write | None, list[Write]]:
             return None, []
         return finish(snapshot, keys, stored, False, Advice(found.text, "clusterctl doctor")), []
     session, before = snapshot.sessions[server], snapshot.drills.get(server)
+    identity = snapshot.identities.get(server)
+    uuid = identity.record.uuid if identity else ""
+    kept = before.record.proven if before and before.record.uuid == uuid else ()
     drill = Drill(
         server=server,
+        proven=kept,
+        uuid=uuid if kept else "",
         operation=stored.record.id,
         boot_id=session.record.boot_id,
         who=stored.record.who,
@@ -175,6 +188,10 @@ def _switch_on(case: _Case, drill: Stored[Drill], fence: Stored[FenceRecord]) ->
     if record.proves_off:
         uuid = identity.record.uuid if identity else ""
         changes |= {"level": record.level, "guid": record.guid or "", "uuid": uuid}
+        fencing = case.snapshot.specs.servers[case.server].spec.fencing
+        if fencing is not None and record.level < len(fencing.levels):
+            device = device_digest(fencing.levels[record.level])
+            changes |= {"device": device, "power_off_ms": record.duration_ms}
     else:
         changes |= {"detail": record.detail}
     moved = drill.record.model_copy(update=changes)

@@ -153,6 +153,9 @@ class Drill(Record):
     the drill must end that boot. `passed` is None while the drill is running. `detail` describes
     the result. `level`, `guid` and `uuid` describe the successful fence: its level, the GUID that
     the device reported, and the machine that was powered off.
+
+    `device` is a digest of that level's spec, and `power_off_ms` is how long it took. `proven` has
+    the digests of all levels that have passed a drill on this machine.
     """
 
     server: str
@@ -167,6 +170,9 @@ class Drill(Record):
     uuid: str = ""
     began_wall: float = 0.0
     ended_wall: float = 0.0
+    device: str = ""
+    power_off_ms: float = 0.0
+    proven: tuple[str, ...] = ()
 
     @property
     def is_running(self) -> bool:

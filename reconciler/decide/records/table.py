@@ -17,6 +17,7 @@ from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.notices import Delivery, PostedFailure
 from reconciler.decide.records.operations import Operation
+from reconciler.decide.records.pair import Spare, Vote
 from reconciler.decide.records.preparations import Prepared
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
 from reconciler.decide.records.server_keys import ServerKeys
@@ -58,6 +59,7 @@ RUN: Mapping[str, type[Record]] = {
     "posts": PostedFailure,
     "inquiries": Inquiry,
     "attributes": Attributes,
+    "pair": Vote,
 }
 """The record class of each area whose keys have the form run/<area>/<name>."""
 
@@ -65,6 +67,7 @@ SINGLES: Mapping[str, type[Record]] = {
     "coordinator": Coordinator,
     "fence-slot": FenceIntent,
     "store": StoreLife,
+    "spare": Spare,
 }
 """The record class of each area that has a single key, run/<area>."""
 

@@ -308,4 +308,4 @@ def hears_majority(snapshot: Snapshot, within_s: float = 0.0) -> bool:
         or (peer.heard_at is not None and snapshot.now - peer.heard_at <= within_s)
     }
     here = 1 + len(heard & set(snapshot.specs.servers))
-    return here * 2 > len(snapshot.specs.servers)
+    return here * 2 > len(snapshot.specs.servers) or snapshot.pair_standing.keeps

@@ -12,6 +12,7 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.memo import memoized
 from reconciler.decide.records import Phase, Promise
 from reconciler.decide.servers.membership import own_groups, session_proven, unreadable
+from reconciler.decide.servers.spare_vote import is_pair
 from reconciler.decide.snapshot import Snapshot
 from specs.rules.proof_rules import Expiry, can_promise
 
@@ -35,6 +36,8 @@ def _is_wanted(snapshot: Snapshot) -> bool:
     pulse, needed = snapshot.peers, snapshot.specs.promises_needed
     if pulse.self_fencing is None or not pulse.watchdog_s:
         return False
+    if is_pair(snapshot):
+        return False  # the loss of either server would reset the other
     is_implied = (snapshot.me, Expiry.HARDWARE_WATCHDOG) in needed
     is_listed = (snapshot.me, Expiry.ANY_WATCHDOG) in needed
     is_hardware = bool(snapshot.hardware_watchdog)

@@ -30,6 +30,8 @@ def better_leader(snapshot: Snapshot) -> str | None:
 
     The leader is not moved while a server is suspected or being fenced, or a group has just moved.
     """
+    if any(stored.record.holds for stored in snapshot.pair.values()):
+        return None  # the spare member talks only to the holder's member, which must lead
     leader = next((m.server for m in snapshot.store_members if m.is_leader), None)
     owners = {owner for owner in owned_by(snapshot) if owner is not None}
     if leader not in owners or not members_known(snapshot) or slot_open(snapshot):

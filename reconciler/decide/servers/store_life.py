@@ -15,6 +15,7 @@ from reconciler.decide.snapshot import Snapshot
 COUNTER_BITS = 48
 LAST_GENERATION = (1 << 16) - 1
 RESTORED = "the store was restored from a backup"
+FORKED = "the pair has forked"
 NEXT = "clusterctl store restored"
 JOIN = "clusterctl cluster join - --discard-store"
 
@@ -33,6 +34,8 @@ def first_epoch(snapshot: Snapshot) -> int:
 
 def doubt(snapshot: Snapshot) -> str | None:
     """Explain why this server must not trust the store, as after a restore; None if it may."""
+    if fork := snapshot.pair_standing.fork:
+        return f"{FORKED}: {fork}"
     if snapshot.unreadable:
         keys = Keys(snapshot.specs.cluster.metadata.name)
         if (problem := unreadable(snapshot, keys.store_life)) is not None:

@@ -1,0 +1,70 @@
+"""Describes the state of a pair for commands that run while the store has no quorum."""
+
+from reconciler.decide.actions import Advice
+from reconciler.decide.pair import shot
+from reconciler.decide.pair.files import Condition, Memory, Request, RequestKind
+from reconciler.decide.pair.view import Member, View
+from reconciler.decide.snapshot import LocalProbe
+
+
+def condition(view: View, memory: Memory) -> tuple[Condition, Advice]:
+    """Return the state of the pair. The advice names a command only if an operator must act."""
+    me, peer = view.me, memory.peer
+    if view.fork is not None:
+        return Condition.FORKED, shot.fork_advice(view.fork.evidence, peer)
+    if view.holder is not None:
+        if view.spare_problem:
+            text = f"{me} cannot start the spare member: {view.spare_problem}"
+            return Condition.NO_SPARE, Advice(text, "clusterctl doctor")
+        return Condition.HOLDING, Advice(f"{me} has the spare vote until {peer} is back", "")
+    if not view.hears_peer and not view.has_store:
+        return _without_peer(view, memory)
+    if memory.yielded:
+        return Condition.YIELDED, Advice(f"{me} has yielded the spare vote to {peer}", "")
+    if view.now - view.store_at > view.timing.dead_man:
+        text = f"{peer} sends heartbeats, but the store has no quorum; check its member and agent"
+        return Condition.NO_QUORUM, Advice(text, f"clusterctl fence {peer}")
+    if memory.armed:
+        return Condition.ARMED, Advice(f"{me} can take the spare vote if {peer} fails", "")
+    return Condition.UNARMED, Advice(f"{me} waits for {peer} to confirm that it is up to date", "")
+
+
+def _without_peer(view: View, memory: Memory) -> tuple[Condition, Advice]:
+    peer, attempts = memory.peer, view.attempts
+    if view.now < shot.due_at(view) and not attempts.running and not attempts.failed:
+        return Condition.WAITING, Advice(f"{peer} is silent, which may be a short stall", "")
+    if attempts.failed and (found := shot.why_unable(view, memory)) is None:
+        text = f"fencing {peer} failed: {attempts.detail}; if you are certain that {peer} is off"
+        return Condition.FENCE_FAILED, Advice(text, f"clusterctl fence confirm {peer}")
+    if (found := shot.obstacle(view, memory)) is not None and not attempts.running:
+        return found
+    return Condition.FENCING, Advice(f"{view.me} is fencing {peer}", "")
+
+
+def refusal(
+    view: View, memory: Memory, request: Request, probe: LocalProbe | None = None
+) -> Advice | None:
+    """Explain why an operator's request on this server is refused; None if it is carried out."""
+    peer, status = memory.peer, "clusterctl status"
+    if request.server != peer:
+        return Advice(f"without the store, {view.me} can only fence {peer}", status)
+    if view.holder is not None:
+        return Advice(f"{view.me} already has the spare vote", status)
+    if request.peer_boot != memory.peer_boot:
+        return Advice(f"{peer} has started again in the meantime", status)
+    if (found := shot.why_unable(view, memory)) is not None:
+        return found[1]
+    if view.orders is None:
+        return Advice(f"{view.me} has no copy of the specs of {peer}", status)
+    if request.kind is RequestKind.FENCE:
+        return None
+    if not shot.is_peer_lost(view):
+        return Advice(f"{peer} is not silent on every heartbeat path", status)
+    if view.findings.peer is Member.ANSWERS:
+        return Advice(f"the store member on {peer} still answers", status)
+    if probe is not None and probe.error:
+        return Advice(f"cannot check whether its addresses still answer: {probe.error}", status)
+    if probe is not None and probe.answered:
+        address, mac = min(probe.answered.items())
+        return Advice(f"{address} still answers from {mac}", status)
+    return None

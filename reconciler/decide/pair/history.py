@@ -1,0 +1,70 @@
+"""Detects that both servers have used the spare vote, which etcd does not notice.
+
+A server that has booted, or has fenced its peer, compares both store members before it relies on
+them. A fork is saved on both servers, and lasts until an operator has chosen one history.
+"""
+
+from reconciler.decide.actions import Reason
+from reconciler.decide.pair.files import Fork, Memory
+from reconciler.decide.pair.steps import SaveFork, SaveMemory, Step
+from reconciler.decide.pair.view import Histories, View
+
+SINCE_BOOT = "boot"
+
+
+def _occasion(view: View) -> str:
+    """Return what last separated the servers: this boot, or the fence of the present holder."""
+    holder = view.holder
+    return holder.id if holder is not None and holder.fence is not None else SINCE_BOOT
+
+
+def is_compared(view: View) -> bool:
+    """Return whether both members had the same history since the servers were last separated."""
+    if view.memory is None:
+        return view.was_unpaired
+    compared = view.memory.compared
+    return compared != "" and _occasion(view) in (SINCE_BOOT, compared)
+
+
+def is_unchecked(view: View) -> bool:
+    """Return whether this server must wait for a comparison before it acts on the store.
+
+    A holder acts alone. It waits only for the first attempt after it hears the peer again, because
+    the peer's member may never answer.
+    """
+    if is_compared(view):
+        return False
+    if view.holder is None:
+        return True
+    return view.hears_peer and view.findings.compared_at < view.heard_since
+
+
+def note_comparison(view: View, memory: Memory) -> Step | None:
+    if is_compared(view) or view.findings.histories is not Histories.SAME:
+        return None
+    return SaveMemory(memory.model_copy(update={"compared": _occasion(view)}))
+
+
+def notice_fork(view: View, memory: Memory) -> Step | None:
+    if view.fork is not None or not (found := evidence(view, memory)):
+        return None
+    fork = Fork(member=memory.member, peer=memory.peer, evidence=found)
+    return SaveFork(fork, Reason.of("pair_forked", server=memory.peer, evidence=found))
+
+
+def evidence(view: View, memory: Memory) -> str:
+    """Return what shows that the histories of the two servers differ, or ""."""
+    word, holder, peer = view.word, view.holder, memory.peer
+    own = view.records.own if view.records else None
+    if holder is not None and word is not None and word.holds:
+        return f"both {view.me} and {peer} have taken the spare vote"
+    if view.findings.histories is Histories.DIFFERENT:
+        return f"the store members of {view.me} and {peer} have different data at the same revision"
+    is_missing = view.records is not None and (
+        own is None or own.record.holds != (holder and holder.id)
+    )
+    if holder is not None and holder.recorded and is_missing:
+        return f"{view.me} has used the spare vote, but the store has no record of that"
+    if word is not None and word.forked:
+        return f"{peer} has found that its history differs from that of {view.me}"
+    return ""
