@@ -25,6 +25,7 @@ from reconciler import __version__
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd import EtcdStore, TlsFiles
 from reconciler.adapters.etcd.endpoint_file import follow_endpoints
+from reconciler.adapters.etcd.spare import EtcdSpare
 from reconciler.adapters.journal import Journal
 from reconciler.adapters.linux.database_files import files_outside
 from reconciler.adapters.linux.diagnostics import answers
@@ -35,16 +36,19 @@ from reconciler.adapters.linux.host import LinuxHost
 from reconciler.adapters.linux.local_state import FileLocalState
 from reconciler.adapters.linux.machine import LinuxMachine
 from reconciler.adapters.linux.notify import READY, STOPPING, notify
+from reconciler.adapters.linux.pair_files import LinuxPairFiles
 from reconciler.adapters.linux.port_test import port_state
 from reconciler.adapters.linux.priority import bound_share, raise_priority
 from reconciler.adapters.linux.probes import LinuxProbes
 from reconciler.adapters.linux.runners import LinuxRunners
 from reconciler.adapters.linux.shutdown import shut_down
+from reconciler.adapters.linux.spare_process import SpareProcess
 from reconciler.adapters.linux.system_disk import LossyLog, SystemDisk
 from reconciler.adapters.linux.vocabulary import describe_vocabulary
 from reconciler.adapters.peers.pulse_peers import PulsePeers
 from reconciler.adapters.power import RegisteredPower
 from reconciler.adapters.ticks import until_tick
+from reconciler.adapters.tie_breaker import reaches_any
 from reconciler.agent_types import AgentTypes
 from reconciler.binding import LeftoverDriver, bind
 from reconciler.config import DEFAULT_CONFIG, AgentConfig, load_config
@@ -69,6 +73,7 @@ from reconciler.loops.links import LinkLoop
 from reconciler.loops.logs import LogsLoop
 from reconciler.loops.mirror_checkpoints import MirrorCheckpointLoop
 from reconciler.loops.mirror_records import StoreMirrorRecords
+from reconciler.loops.pair import PairLoop, PairPorts
 from reconciler.loops.port_tests import PortTestLoop
 from reconciler.loops.posts import Posts
 from reconciler.loops.procedure import ProcedureLoop
@@ -85,6 +90,7 @@ from reconciler.ports.inventory import StartCheck
 from reconciler.ports.probes import ProbeUnavailable, Sample
 from reconciler.ports.store import StoreError, Unavailable
 from reconciler.repository import RepositoryError, SpecRepository
+from reconciler.spare import SparePaths
 from reconciler.spec_revisions import load_stored
 from reconciler.vocabulary import vocabulary_id
 from specs.building import build_models
@@ -162,6 +168,9 @@ class Agent:
         self.decisions = DecisionLog(config.state_directory, self.clock, VERSION)
         self.state.on_decision = self.decisions.note
         self.loops = AgentLoops(self.state, self._ports())
+        paths = SparePaths(config.pki_directory.parent, *directories)
+        self.spare = EtcdSpare(config, paths, SpareProcess(paths), self.clock)
+        self.pair = PairLoop(self.state, self._pair_ports(), self.loops.fences)
         self.strays = StrayLoop(self.state, self._place, self._started, VERSION)
         self.pulse_setup = PulseSetup(
             config, self.state, self.peers, self.host, self.loops.group_of, self.loops.adopted
@@ -198,6 +207,14 @@ class Agent:
             read_mirror=self.host.disks.idle_mirror,
         )
 
+    def _pair_ports(self) -> PairPorts:
+        config = self.config
+        return PairPorts(
+            files=LinuxPairFiles(config.state_directory, config.run_directory),
+            spare=self.spare,
+            reaches=partial(reaches_any, self.registry, partial(self._sample, specs=None)),
+        )
+
     async def run(self) -> None:
         """Run the agent until it is cancelled or a loop fails."""
         with closing(self.probes):
@@ -222,6 +239,7 @@ class Agent:
                 tasks.create_task(LinkLoop(self.state, self.host.network).run())
                 tasks.create_task(self.strays.run())
                 tasks.create_task(IncidentLoop(self.state).run())
+                tasks.create_task(self.pair.run())
                 tasks.create_task(self.loops.run())
 
     async def _take_part_in_procedures(self) -> None:
@@ -360,14 +378,14 @@ class Agent:
             },
         )
 
-    async def _sample(self, monitor: Monitor, specs: Specs) -> Sample:
+    async def _sample(self, monitor: Monitor, specs: Specs | None) -> Sample:
         """Run one probe of a monitor; see `loops.monitors.TakeSample`."""
         if not isinstance(monitor.spec, MonitorType):
             raise ProbeUnavailable(self.types.problem("monitor", monitor.spec.type))
         name, server = monitor.metadata.name, self.config.server
-        groups = specs.server_groups.items()
+        groups = specs.server_groups.items() if specs else ()
         within = tuple(group for group, found in groups if server in found.spec.servers)
-        site = Site(name, server, self.host, self.probes, specs.resources, within)
+        site = Site(name, server, self.host, self.probes, specs.resources if specs else {}, within)
         site = replace(site, posted=self.posts.sample)
         return await monitor.spec.sample(replace(site, monitors=lambda: self.state.monitors))
 
@@ -436,6 +454,7 @@ async def _main(config: AgentConfig, path: Path) -> int:
     if orderly:
         await agent.leave()
     await agent.store.close()
+    await agent.spare.close()
     if orderly:
         agent.events.emit("agent_stopped")
         return 0 if stop.is_set() else EXIT_STAY_AWAY

@@ -5,8 +5,9 @@ writes nothing to the store.
 """
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any, Protocol
 from urllib.parse import urlsplit
 
@@ -48,6 +49,11 @@ PREPARE_AGAIN_S = 3.0
 MOVE_LEADER_AGAIN_S = 10.0
 ASK_MEMBERS_AGAIN_S = 0.25
 
+LatestBoot = Callable[[], str | None]
+"""Returns the latest known boot of the server that is being fenced."""
+Observer = Callable[[FenceIntent], Callable[[LocalFence | None], None]]
+"""Called when a fence begins. What it returns is called with the result; None if cancelled."""
+
 
 def reports_off_wrongly(server: str) -> str:
     """Return the message about a device that reports *off* for a running server."""
@@ -72,6 +78,7 @@ class FenceLoop:
         self._state, self._power, self._prober = state, power, prober
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._devices: dict[tuple[str, int, str | None], FenceDevice] = {}
+        self.observer: Observer = lambda _: lambda _: None
         self._prepared: dict[str, float] = {}
         self._members_asked_at = float("-inf")
         self._may_move_leader = True  # newer etcd refuses this to agents: there enrolment does it
@@ -130,7 +137,7 @@ class FenceLoop:
             case PowerOn():
                 await self._power_on(effect)
             case ProbeAddresses():
-                self._state.local_probes[effect.operation] = await self._probe(effect.addresses)
+                self._state.local_probes[effect.operation] = await self.probe(effect.addresses)
             case AskMembers():
                 await self._ask_members()
             case MoveStoreLeader():
@@ -138,7 +145,7 @@ class FenceLoop:
         self._state.wake()
 
     def _levels(self, server: str) -> tuple[dict[str, Any], ...]:
-        specs = self._state.specs
+        specs = self._state.fence_specs
         return levels_in_force(specs, server) if specs else ()
 
     def _device(self, server: str, level: int, guid: str | None = None) -> FenceDevice:
@@ -176,10 +183,22 @@ class FenceLoop:
 
     async def _fence(self, effect: ExecuteFence) -> None:
         state, intent = self._state, effect.intent
-        began = state.clock.now()
-        outcome, detail, guid = await self._power_off(effect)
-        duration_ms = (state.clock.now() - began) * 1000
-        state.local_fences[intent.nonce] = LocalFence(outcome, detail, guid, duration_ms)
+        latest = partial(self._newest_boot, intent.victim)
+        done = await self.execute(effect, RightToFence(state, intent), latest)
+        state.local_fences[intent.nonce] = done
+
+    async def execute(
+        self, effect: ExecuteFence, right: RightToFence, latest: LatestBoot
+    ) -> LocalFence:
+        """Power a server off, and judge the result."""
+        state, intent, done = self._state, effect.intent, None
+        began, ended = state.clock.now(), self.observer(intent)
+        try:
+            outcome, detail, guid = await self._power_off(effect, right, latest)
+            duration_ms = (state.clock.now() - began) * 1000
+            done = LocalFence(outcome, detail, guid, duration_ms)
+        finally:
+            ended(done)
         state.events.emit(
             "fence_executed",
             server=intent.victim,
@@ -187,33 +206,41 @@ class FenceLoop:
             detail=detail,
             duration_ms=round(duration_ms, 1),
         )
+        return done
 
-    async def _power_off(self, effect: ExecuteFence) -> tuple[FenceOutcome, str, str | None]:
+    def device(self, server: str, level: int, known: Known) -> FenceDevice:
+        """Return a fence device that acts only on this server's machine. Raises `FenceError`."""
+        return self._device(server, level, self._guid(server, level, known))
+
+    async def _power_off(
+        self, effect: ExecuteFence, right: RightToFence, latest: LatestBoot
+    ) -> tuple[FenceOutcome, str, str | None]:
         state, intent = self._state, effect.intent
         # Read this first: the device may be removed from the specs while it works.
         outlets = self._outlets(intent.victim, intent.level)
         try:
             guid = self._guid(intent.victim, intent.level, effect.known)
             device = self._device(intent.victim, intent.level, guid)
-            right = RightToFence(state, intent)
             if intent.reason == FenceReason.DRILL and guid is None:
                 await right.while_it_lasts(self._check_device_first(device, effect))
-            work = device.power_off(effect.valid_until, self._boots(intent), right.check)
+            # A device that stops a particular boot must not stop one that began after the decision.
+            boots = tuple(boot for boot in intent.covers if ends_all(boot, intent.covers, latest()))
+            work = device.power_off(effect.valid_until, boots, right.check)
             report = await right.while_it_lasts(work)
         except FenceError as error:
             return FenceOutcome.FAILED, str(error), None
         if guid is None and effect.known.is_anothers(report.guid):
             text = f"the device belongs to another server: its GUID is {report.guid}"
             return FenceOutcome.FAILED, text, report.guid
-        late_s = delay_s(state.specs, intent.victim) if state.specs else 0.0
+        late_s = delay_s(state.fence_specs, intent.victim) if state.fence_specs else 0.0
         confirmed_at = state.clock.now() + late_s
-        if not ends_all(report.boot_id, intent.covers, self._newest_boot(intent.victim)):
+        if not ends_all(report.boot_id, intent.covers, latest()):
             text = f"the device ended boot {report.boot_id}, but the server may have rebooted since"
             return FenceOutcome.FAILED, text, report.guid
         probe, member_answers = LocalProbe(), False
         if report.after is PowerState.OFF:
             probe, member_answers = await asyncio.gather(
-                self._probe(effect.probe_addresses), self._member_answers(effect, report)
+                self.probe(effect.probe_addresses), self._member_answers(effect, report)
             )
             await self._listen(intent.victim, confirmed_at, effect.valid_until)
         if probe.error:
@@ -255,16 +282,7 @@ class FenceLoop:
         session = self._state.cache.maps["sessions"].get(server)
         return session.record.boot_id if session else None
 
-    def _boots(self, intent: FenceIntent) -> tuple[str, ...]:
-        """Return the boot ids of the fenced server that this fence applies to.
-
-        The server may have rebooted since the fence was decided. A device that stops a particular
-        boot must not stop the new boot.
-        """
-        newest = self._newest_boot(intent.victim)
-        return tuple(boot for boot in intent.covers if ends_all(boot, intent.covers, newest))
-
-    async def _probe(self, addresses: Sequence[str]) -> LocalProbe:
+    async def probe(self, addresses: Sequence[str]) -> LocalProbe:
         try:
             return LocalProbe(await self._prober.probe(addresses))
         except HostError as error:
@@ -276,12 +294,14 @@ class FenceLoop:
         A running server's etcd member answers even if its agent hangs.
         """
         state, intent = self._state, effect.intent
-        if state.specs is None or report.boot_id is not None:  # a new boot may answer by now
+        if state.fence_specs is None or report.boot_id is not None:  # a new boot may answer by now
             return False
-        timeout_s = ask_member_for_s(state.specs, intent, state.store_members, state.clock.now())
+        timeout_s = ask_member_for_s(
+            state.fence_specs, intent, state.store_members, state.clock.now()
+        )
         # The result must be stored while the intent lasts.
         left_s = effect.valid_until - state.clock.now()
-        timeout_s = min(timeout_s, max(left_s / 2, state.specs.timing.challenge_timeout))
+        timeout_s = min(timeout_s, max(left_s / 2, state.fence_specs.timing.challenge_timeout))
         members = await self._members(timeout_s) if timeout_s else ()
         return member_runs_on(intent.victim, members)
 
@@ -292,18 +312,18 @@ class FenceLoop:
         may have been healthy until now, so its next heartbeat could arrive at any moment.
         """
         state = self._state
-        if state.specs is None:
+        if state.fence_specs is None:
             return
-        end = min(until, since + time_to_silence_s(state.specs, victim))
+        end = min(until, since + time_to_silence_s(state.fence_specs, victim))
         while state.clock.now() < end:
             peer = state.peers.view().peers.get(victim)
             if peer is None or peer.silent or (peer.heard_at or since) > since:
                 return
-            await state.clock.sleep(state.specs.timing.heartbeat_interval / 4)
+            await state.clock.sleep(state.fence_specs.timing.heartbeat_interval / 4)
 
     async def _prepare(self, server: str, known: Known) -> None:
         try:
-            await self._device(server, 0, self._guid(server, 0, known)).prepare()
+            await self.device(server, 0, known).prepare()
         except FenceError as error:
             # The fence itself reports its own error. Only its head start is lost.
             self._state.events.emit("fence_prepare_failed", server=server, error=str(error))
@@ -351,14 +371,14 @@ class FenceLoop:
     async def _ask_members(self) -> None:
         # A short timeout, because a missing member would use all of it, and the other answers
         # count.
-        specs = self._state.specs
+        specs = self._state.fence_specs
         timeout_s = specs.timing.challenge_timeout if specs else 0.15
         members = self._state.store_members = await self._members(timeout_s)
         if members and all(member.answered_at is not None for member in members):
             self._members_asked_at = float("-inf")  # a suspicion may ask again at once
 
     async def _members(self, timeout_s: float) -> tuple[StoreMember, ...]:
-        specs = self._state.specs
+        specs = self._state.fence_specs
         members = await self._state.store.members(timeout_s=timeout_s)
         # Some versions of etcd hide the members' names from agents, so find them by their
         # addresses.

@@ -65,10 +65,12 @@ class RightToFence:
             await state.clock.sleep(interval)
             if text := self._lost():
                 return text
-            snapshot = state.snapshot()
-            text = needless(snapshot, self._intent) if snapshot is not None else ""
-            if text and self._call_off(text):
+            if (text := self._needless()) and self._call_off(text):
                 return text
+
+    def _needless(self) -> str:
+        snapshot = self._state.snapshot()
+        return needless(snapshot, self._intent) if snapshot is not None else ""
 
     def _call_off(self, why: str) -> bool:
         """Try to cancel the fence attempt, and return whether it was cancelled.
@@ -101,7 +103,7 @@ class RightToFence:
         server may have been paused.
         """
         state, latest = self._state, float("inf")
-        if state.specs and (timing := state.specs.timing).stall_tolerance:
+        if state.fence_specs and (timing := state.fence_specs.timing).stall_tolerance:
             # This server may have received one heartbeat more than the one that decided.
             latest = state.clock.now() - timing.stall_tolerance + timing.heartbeat_interval
         return not_wanted(self._intent, state.peers.view(), latest) or ""

@@ -15,11 +15,13 @@ from reconciler.decide.records import (
     Answer,
     Session,
     maintenance,
+    pair,
     port_tests,
     preparations,
 )
 from reconciler.decide.servers import promises
 from reconciler.decide.servers.membership import named_in_slot, proven_off, slot_open
+from reconciler.decide.servers.spare_vote import is_unchecked
 from reconciler.decide.servers.store_life import doubt, generation, left_from_before
 from reconciler.decide.snapshot import KnownStore, OwnSession, Snapshot, Stored
 from reconciler.loops.state import AgentState
@@ -84,7 +86,8 @@ class SessionLoop:
             self._report("quorum")
             await state.clock.sleep(state.jitter(RETRY_S))
             return
-        if waits_for_watchdog(snapshot, state.clock.now() - state.started_at):
+        age_s = state.clock.now() - state.started_at
+        if waits_for_watchdog(snapshot, age_s) or is_unchecked(snapshot):
             await state.clock.sleep(WATCHDOG_POLL_S)
             return
         timing = snapshot.specs.timing
@@ -100,6 +103,7 @@ class SessionLoop:
                 promises.FEATURE,
                 port_tests.FEATURE,
                 tail.FEATURE,
+                pair.FEATURE,
                 *NEWER_FIELDS,
             ),
             vocabulary=state.vocabulary_id,

@@ -23,6 +23,7 @@ from reconciler.decide.snapshot import (
     LocalGroup,
     LocalProbe,
     OwnSession,
+    PairStanding,
     PastAction,
     Snapshot,
     Specs,
@@ -82,6 +83,8 @@ class AgentState:
         self.virtual_watchdog: bool | None = None
         self.watchdog_turns = 1
         self.specs: Specs | None = None
+        self.saved_specs: Specs | None = None  # see `fence_specs`
+        self.pair_standing = PairStanding()
         self.own_session: OwnSession | None = None
         self.started_at = clock.now()
         self.proof_at = clock.now()
@@ -137,6 +140,7 @@ class AgentState:
         self.check_system_disk: Callable[[], Awaitable[tuple[str, ...]]] | None = None
         self.on_challenge: Callable[[], None] = lambda: None
         self.on_decision: Callable[..., Callable[..., None]] = lambda *_: lambda _: None
+        self.on_spare: Callable[[], None] = lambda: None
         self.on_inquiry: Callable[[], None] = lambda: None
         self.on_update: Callable[[], None] = lambda: None  # programs may have come and gone
         # Turns the period of a regular check into the time until the next one, which is never
@@ -190,6 +194,11 @@ class AgentState:
         self.proven = True
 
     @property
+    def fence_specs(self) -> Specs | None:
+        """The specs to fence by. A pair's agent that starts without the store has saved ones."""
+        return self.specs or self.saved_specs
+
+    @property
     def reread_due(self) -> bool:
         return self.reread_at < self.away_until
 
@@ -203,6 +212,8 @@ class AgentState:
     def _on_record(self, kind: str, name: str, stored: Stored[Any] | None) -> None:
         if kind == "challenges" and name == self.me and stored is not None:
             self.on_challenge()
+        if kind == "spare":
+            self.on_spare()
         if kind == "inquiries":
             self.on_inquiry()
         if kind == "sessions" and name == self.me and stored is None:
@@ -350,4 +361,6 @@ class AgentState:
             virtual_watchdog=self.virtual_watchdog,
             watchdog_turns=self.watchdog_turns,
             store_life=singles["store"],
+            spare=singles["spare"],
+            pair_standing=self.pair_standing,
         )

@@ -14,6 +14,7 @@ import grpc
 import grpc.aio
 
 from reconciler.ports.store import Denied, Indeterminate, StoreError, Unavailable
+from reconciler.spare import is_spare
 
 CALL_TIMEOUT_S = 5.0
 # The timeout of a connection attempt: an endpoint on a dead network must leave time for the next.
@@ -43,6 +44,10 @@ class EtcdMember:
     client_urls: tuple[str, ...]
     learner: bool
 
+    @property
+    def is_spare(self) -> bool:
+        return is_spare(self.name, self.peer_urls, learner=self.learner)
+
 
 @dataclass(frozen=True, slots=True)
 class Permission:
@@ -71,6 +76,20 @@ class EtcdAdmin:
             await channel.close()
 
     async def members(self) -> tuple[EtcdMember, ...]:
+        """Return the members that servers run. A pair's spare is not among them."""
+        return tuple(each for each in await self._all_members() if not each.is_spare)
+
+    async def spare(self) -> EtcdMember | None:
+        return next((each for each in await self._all_members() if each.is_spare), None)
+
+    async def add_spare(self, peer_url: str) -> None:
+        """Add a pair's spare as a voter. Two members are a quorum with and without it."""
+        request = pb.MemberAddRequest(peerURLs=[peer_url])
+        await self._call(
+            lambda channel: pb.ClusterStub(channel).MemberAdd, request, done_is_fine=True
+        )
+
+    async def _all_members(self) -> tuple[EtcdMember, ...]:
         answer = await self._call(
             lambda channel: pb.ClusterStub(channel).MemberList, pb.MemberListRequest()
         )

@@ -20,6 +20,7 @@ from aetcd import rpc
 
 from reconciler.adapters.etcd.failure import AttemptFailed, Kind, classify
 from reconciler.ports.store import Delete, KeyValue, Put, Transaction
+from reconciler.spare import is_spare
 
 # Fast reconnects, no proxies from the environment, nothing shared between channels. The server
 # allows one ping every 5 s at most (--grpc-keepalive-min-time).
@@ -106,6 +107,10 @@ class Member:
     client_urls: tuple[str, ...]
     peer_urls: tuple[str, ...] = ()
 
+    @property
+    def is_spare(self) -> bool:
+        return is_spare(self.name, self.peer_urls, learner=False)
+
 
 @dataclass(frozen=True, slots=True)
 class WatchAnswer:
@@ -151,9 +156,9 @@ class Wire:
         answer = await _unary(self._kv.Range, request, timeout_s)
         return Page(_header(answer), tuple(_key_value(kv) for kv in answer.kvs), answer.more)
 
-    async def own_copy(self, start: bytes, end: bytes, timeout_s: float) -> Page:
+    async def own_copy(self, start: bytes, end: bytes, timeout_s: float, revision: int = 0) -> Page:
         """Read the range from this member's local copy, with or without a leader."""
-        request = rpc.RangeRequest(key=start, range_end=end, serializable=True)
+        request = rpc.RangeRequest(key=start, range_end=end, serializable=True, revision=revision)
         answer = await _unary(self._kv.Range, request, timeout_s, metadata=())
         return Page(_header(answer), tuple(_key_value(kv) for kv in answer.kvs), answer.more)
 
@@ -240,17 +245,19 @@ class Wire:
         )
 
     async def voting_members(
-        self, timeout_s: float, *, needs_leader: bool = True
+        self, timeout_s: float, *, needs_leader: bool = True, with_spare: bool = False
     ) -> tuple[Member, ...]:
+        """Return the voting members. A pair's spare belongs to no server, so it is left out."""
         metadata = _NEEDS_LEADER if needs_leader else ()
         answer = await _unary(
             self._cluster.MemberList, rpc.MemberListRequest(), timeout_s, metadata
         )
-        return tuple(
+        voters = (
             Member(member.ID, member.name, tuple(member.clientURLs), tuple(member.peerURLs))
             for member in answer.members
             if not member.isLearner
         )
+        return tuple(each for each in voters if with_spare or not each.is_spare)
 
     async def move_leader(self, to_member_id: int, timeout_s: float) -> None:
         """Transfer the etcd leadership to another member.

@@ -21,6 +21,7 @@ from reconciler.decide.device_identity import Known
 from reconciler.decide.hearing import PeersView
 from reconciler.decide.records import FenceIntent, FenceOutcome, FenceReason
 from reconciler.loops.fence import FenceLoop
+from reconciler.loops.right_to_fence import RightToFence
 from reconciler.loops.state import AgentState
 from reconciler.ports.host import HostError
 from reconciler.ports.power import FenceError, PowerOffReport, PowerState, SelfTest, Wanted, always
@@ -283,6 +284,7 @@ async def fenced_with_a_disk(last_heard_s: float, valid_s: float) -> FenceOutcom
 
     state: Any = SimpleNamespace(
         specs=scene.snapshot().specs,
+        fence_specs=scene.snapshot().specs,
         clock=SimpleNamespace(now=lambda: now[0], sleep=sleep),
         peers=SimpleNamespace(view=view),
         cache=SimpleNamespace(maps={"sessions": {}}),
@@ -291,7 +293,7 @@ async def fenced_with_a_disk(last_heard_s: float, valid_s: float) -> FenceOutcom
     )
     effect = ExecuteFence(slot.record, 1, began + valid_s, ())
     loop = FenceLoop(state, Device(), QuietProber())  # type: ignore[arg-type]
-    return (await loop._power_off(effect))[0]
+    return (await loop._power_off(effect, RightToFence(state, slot.record), lambda: None))[0]
 
 
 async def test_a_heartbeat_disk_neither_contradicts_nor_hurries_a_power_off() -> None:

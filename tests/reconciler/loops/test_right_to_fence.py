@@ -28,6 +28,7 @@ class Executor:
         self.state: Any = SimpleNamespace(
             me="n1",
             specs=self.scene.snapshot().specs,
+            fence_specs=self.scene.snapshot().specs,
             own_session=SimpleNamespace(incarnation=agent("n1")),
             proof_at=self.scene.now,
             clock=SimpleNamespace(now=lambda: self.scene.now, sleep=lambda _: asyncio.sleep(0)),

@@ -28,7 +28,7 @@ def loop(events: Recorder) -> FenceLoop:
         return
 
     state: Any = SimpleNamespace(
-        specs=Scene().snapshot().specs,
+        fence_specs=Scene().snapshot().specs,
         store=Store(),
         store_members=(),
         events=events,

@@ -1,0 +1,329 @@
+"""Runs the protocol of a pair's spare vote: one decision, then one step, with or without the store.
+
+Probes, fences and store writes run beside this loop, so that none of them delays a step.
+"""
+
+import asyncio
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import assert_never
+
+from reconciler.decide.actions import Reason, Write
+from reconciler.decide.pair import shot
+from reconciler.decide.pair.condition import condition
+from reconciler.decide.pair.files import Condition, Holder, Orders, Report
+from reconciler.decide.pair.from_store import orders_of, record_writes, records_of, specs_in
+from reconciler.decide.pair.protocol import PairDecision, decide_pair
+from reconciler.decide.pair.steps import (
+    Dissolve,
+    Retire,
+    SaveFork,
+    SaveHolder,
+    SaveMemory,
+    Shoot,
+    Sleep,
+    Step,
+    Take,
+    Wake,
+)
+from reconciler.decide.pair.view import Records, View
+from reconciler.decide.records.pair import Vote
+from reconciler.decide.servers.membership import common_schema
+from reconciler.loops.act import wait_for
+from reconciler.loops.fence import FenceLoop
+from reconciler.loops.pair_fence import PairFence
+from reconciler.loops.pair_probes import PairProbes, Reaches
+from reconciler.loops.state import AgentState
+from reconciler.ports.pair import PairFiles, SpareMember
+from reconciler.ports.store import Put, StoreError, Transaction, Unchanged
+from specs.cluster import PROFILES
+
+POLL_INTERVAL_S = 0.25
+WRITE_TIMEOUT_S = 1.0
+WRITE_BACKOFF_S = 0.05
+STEP_BACKOFF_S = 0.5
+TICKET_LENGTH = 12
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PairPorts:
+    files: PairFiles
+    spare: SpareMember
+    reaches: Reaches
+
+
+class PairLoop:
+    """This server's part in a pair. In any other cluster it only waits."""
+
+    def __init__(self, state: AgentState, ports: PairPorts, fences: FenceLoop) -> None:
+        self._state, self._files, self._spare = state, ports.files, ports.spare
+        self._wake = state.new_wake()
+        self._setup = asyncio.Event()
+        state.on_spare = self._setup.set
+        self._probes = PairProbes(state, ports.spare, ports.reaches, self._wake.set)
+        self._fence = PairFence(state, fences, ports.files, self._view, self._wake.set)
+        memory = self._files.memory()
+        self._memory = memory if memory and memory.boot_id == state.boot_id else None
+        self._holder, self._fork = self._files.holder(), self._files.fork()
+        self._is_holder_flushed = False
+        self._orders: Orders | None = None
+        self._records: Records | None = None
+        self._read_as_of: object = None
+        self._was_unpaired = False
+        self._told: object = None
+        self._report: Report | None = None
+        self._writing: asyncio.Task[bool] | None = None
+        if self._memory and (orders := self._files.orders()):
+            with suppress(ValueError):  # saved by another release; the store will replace them
+                self._use_orders(orders)
+        state.pair_standing = decide_pair(self._view()).standing
+
+    async def run(self) -> None:
+        """Run forever."""
+        state = self._state
+        try:
+            while True:
+                self._wake.clear()
+                self._setup.clear()
+                self._read_store()
+                view = self._view()
+                decision = decide_pair(view)
+                self._tell(view, decision)
+                if decision.step is not None and await self._try(decision, decision.step):
+                    continue
+                if view.memory is None and view.records is not None and decision.step is None:
+                    await self._setup.wait()
+                    continue
+                self._probes.follow(view)
+                self._fence.follow(view)
+                self._start_write(decision.record)
+                await wait_for(state, self._wake, self._pause(view))
+        finally:
+            self._probes.close()
+            self._fence.close()
+            if self._writing is not None:
+                self._writing.cancel()
+
+    def _pause(self, view: View) -> float:
+        left_s = shot.due_at(view) - view.now
+        is_near = shot.is_peer_lost(view) and 0 < left_s < POLL_INTERVAL_S
+        return left_s if is_near else self._state.next_look(POLL_INTERVAL_S)
+
+    def _read_store(self) -> None:
+        state = self._state
+        as_of = state.cache.changes, state.specs and state.specs.revision, state.cache.store_id
+        if as_of == self._read_as_of or (snapshot := state.snapshot()) is None:
+            return
+        self._read_as_of = as_of
+        self._records = records = records_of(snapshot, state.keys)
+        if records is None:
+            return
+        self._was_unpaired |= not records.member
+        orders = orders_of(snapshot, records) if records.member else None
+        if orders != self._orders:
+            self._orders = orders
+            try:
+                self._files.save_orders(orders)
+            except OSError as error:
+                state.events.emit("pair_step_failed", step="SaveOrders", error=str(error))
+                with suppress(OSError):  # the next agent must not fence by outdated orders
+                    self._files.save_orders(None)
+
+    def _use_orders(self, orders: Orders) -> None:
+        self._state.saved_specs, self._orders = specs_in(orders), orders
+
+    def _view(self) -> View:
+        state, memory, orders = self._state, self._memory, self._orders
+        specs = state.fence_specs
+        state.stalls()
+        return View(
+            now=state.clock.now(),
+            me=state.me,
+            boot_id=state.boot_id,
+            random=state.nonce()[:TICKET_LENGTH],
+            timing=specs.timing if specs else PROFILES["default"],
+            peers=state.peers.view(),
+            memory=memory,
+            holder=self._holder,
+            fork=self._fork,
+            orders=orders if orders and memory and orders.member == memory.member else None,
+            records=self._records,
+            proof=self._fence.proof,
+            spare=self._probes.spare,
+            findings=self._probes.findings,
+            attempts=self._fence.attempts,
+            asleep=self._holder is not None and self._spare.is_asleep(),
+            store_at=state.proof_at,
+            quiet_since=max(self._probes.quiet_since, state.stood_still_at),
+            heard_since=self._probes.heard_since,
+            read_off_at=state.read_off_at.get(memory.peer if memory else "", float("-inf")),
+            rehearses=self._probes.rehearses,
+            was_unpaired=self._was_unpaired,
+        )
+
+    # -- telling others -------------------------------------------------------------------------
+
+    def _tell(self, view: View, decision: PairDecision) -> None:
+        state, standing = self._state, decision.standing
+        told = decision.word.encode() if decision.word else "", standing.keeps
+        if told != (self._told or ("", False)):
+            self._told = told
+            state.peers.tell_pair(told[0], keeps=told[1])
+        if standing != state.pair_standing:
+            state.pair_standing = standing
+            state.wake()
+        report = self._report_of(view)
+        if report == self._report:
+            return
+        before, self._report = self._report, report
+        is_new = report and (before is None or before.condition is not report.condition)
+        if report and is_new and report.next_command and report.condition is not Condition.FORKED:
+            fields = {"reason": report.text, "next_command": report.next_command}
+            state.events.emit("pair_blocked", server=report.peer, **fields)
+        with suppress(OSError):  # commands then say that the agent does not answer
+            self._files.publish(report)
+
+    def _report_of(self, view: View) -> Report | None:
+        if (memory := view.memory) is None:
+            return None
+        found, advice = condition(view, memory)
+        return Report(
+            server=view.me,
+            peer=memory.peer,
+            peer_boot=memory.peer_boot,
+            condition=found,
+            text=advice.text,
+            next_command=advice.next_command,
+            reply=self._fence.reply,
+        )
+
+    def _start_write(self, vote: Vote | None) -> None:
+        own = self._records.own if self._records else None
+        if vote is None or (self._writing is not None and not self._writing.done()):
+            return
+        if own is None or own.record.model_copy(update={"nonce": ""}) != vote:
+            self._writing = asyncio.create_task(self._write(vote))
+
+    async def _write(self, vote: Vote, *, always: bool = False) -> bool:
+        """Store this server's record, and return whether that succeeded."""
+        state, is_stored = self._state, False
+        if (snapshot := state.snapshot()) is not None:
+            writes = record_writes(snapshot, state.keys, vote, self._holder, always=always)
+            with suppress(StoreError):  # the session loop reports that the store is unavailable
+                is_stored = bool(writes) and await self._commit(writes, common_schema(snapshot))
+        if not is_stored:
+            await state.clock.sleep(WRITE_BACKOFF_S)
+        self._wake.set()
+        return is_stored
+
+    async def _commit(self, writes: tuple[Write, ...], schema: int) -> bool:
+        state = self._state
+        fresh = {"nonce": state.nonce(), "schema_number": schema}
+        puts = tuple(
+            Put(w.key, w.record.model_copy(update=fresh).to_bytes()) for w in writes if w.record
+        )
+        basis = [(w.key, w.expected) for w in writes] + [d for w in writes for d in w.depends]
+        transaction = Transaction(tuple(Unchanged(*each) for each in basis), puts, puts[0].key)
+        result = await state.store.commit(transaction, timeout_s=WRITE_TIMEOUT_S)
+        if not result.succeeded:
+            for key, item in result.found.items():
+                state.cache.put(key, item, result.revision)
+            return False
+        for put in puts:
+            state.cache.apply_own(put.key, put.value, result.revision)
+        for write in writes:
+            self._emit(write.reason)
+        state.wake()
+        return True
+
+    def _emit(self, reason: Reason | None) -> None:
+        if reason is not None:
+            self._state.events.emit(reason.name, **dict(reason.fields))
+
+    # -- steps ----------------------------------------------------------------------------------
+
+    async def _try(self, decision: PairDecision, step: Step) -> bool:
+        """Carry out a step, and return whether it succeeded. If not, it has backed off."""
+        try:
+            await self._do(decision, step)
+        except OSError as error:
+            self._state.events.emit("pair_step_failed", step=type(step).__name__, error=str(error))
+            await self._state.clock.sleep(STEP_BACKOFF_S)
+            return False
+        return True
+
+    async def _do(self, decision: PairDecision, step: Step) -> None:
+        match step:
+            case SaveMemory():
+                await self._save_memory(step)
+            case SaveHolder():
+                await self._files.save_holder(step.holder)
+                self._holder = step.holder
+            case SaveFork():
+                self._fork = step.fork or self._fork  # a fork applies even if the disk is full
+                self._emit(step.reason)
+                await self._files.save_fork(step.fork)
+                self._fork = step.fork
+            case Take():
+                await self._take(step.holder)
+                self._emit(step.reason)
+            case Wake():
+                await self._spare.wake()
+                self._probes.forget_spare()
+            case Sleep():
+                await self._sleep()
+            case Retire():
+                await self._retire(decision.record, step.reason)
+            case Dissolve():
+                await self._sleep()
+                await self._remove_holder()
+            case Shoot():
+                self._fence.shoot(step)
+            case _:
+                assert_never(step)
+
+    async def _save_memory(self, step: SaveMemory) -> None:
+        if self._holder is None and not self._is_holder_flushed:
+            # An earlier agent may have removed the file, and a power loss must not bring it back.
+            await self._remove_holder()
+        self._files.save_memory(step.memory)
+        before, self._memory = self._memory, step.memory
+        if not (before and step.memory and before.member == step.memory.member):
+            self._probes.forget()
+        self._emit(step.reason)
+
+    async def _take(self, holder: Holder) -> None:
+        try:
+            await self._files.save_holder(holder)
+        finally:  # a write that failed late may have left the file
+            self._holder = self._files.holder()
+            self._probes.forget()
+        self._fence.proof = None
+        await self._spare.wake()
+
+    async def _sleep(self) -> None:
+        has_ended = await self._spare.sleep()
+        self._probes.forget_spare()
+        self._probes.spare = replace(self._probes.spare, running=not has_ended)
+        if not has_ended:
+            raise OSError("the spare member has not ended")
+
+    async def _retire(self, vote: Vote | None, reason: Reason) -> None:
+        await self._sleep()
+        if self._writing is not None:
+            await self._writing
+        if vote is None or not await self._write(vote, always=True):
+            self._probes.doubt_peer()
+            return
+        await self._remove_holder()
+        self._fence.proof = None
+        self._emit(reason)
+
+    async def _remove_holder(self) -> None:
+        try:
+            await self._files.save_holder(None)
+        except OSError:
+            if self._holder is not None:  # it stays the holder, so its spare needs the file
+                await self._files.save_holder(self._holder)
+            raise
+        self._holder, self._is_holder_flushed = None, True
