@@ -21,6 +21,7 @@ from typing import Any
 from clusterctl.bootstrap import certificates, upkeep
 from clusterctl.bootstrap.admission import Enrolment
 from clusterctl.bootstrap.first_server import open_admin, open_store
+from clusterctl.bootstrap.pairing import PairSetup
 from clusterctl.bootstrap.store_lead import StoreLead
 from clusterctl.host.facts import read_facts
 from clusterctl.host.layout import ENROLMENT_PORT, BootstrapError, Layout
@@ -129,6 +130,7 @@ async def _listen(
         await _first_of(
             enrolment.promote_learners(),
             StoreLead(store, Keys(facts.cluster)).run(),
+            PairSetup(store, admin, facts).run(),
             enrolment.replaced.wait(),
             _until_files_change(layout, opened, lambda: service.is_busy),
         )

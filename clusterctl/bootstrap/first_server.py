@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from clusterctl.bootstrap import certificates, etcd_member, renewal
+from clusterctl.bootstrap.pairing import want_for_new_cluster
 from clusterctl.bootstrap.protection import protect_new_cluster
 from clusterctl.client.connection import open_etcd
 from clusterctl.client.settings import Settings, Tls
@@ -124,6 +125,7 @@ async def protect(layout: Layout, facts: Facts, identity: Identity) -> None:
     store = open_store(layout, facts.cluster, (endpoint,), patient=True)
     try:
         await protect_new_cluster(store, Keys(facts.cluster), layout.cluster_key)
+        await want_for_new_cluster(store, Keys(facts.cluster))
     finally:
         await store.close()
 

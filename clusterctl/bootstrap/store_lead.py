@@ -76,6 +76,8 @@ def better_leader_by_records(
     owners = {record.owner for record in records.groups.values() if record.owner is not None}
     if leader not in owners or records.fence_slot is not None or "cluster" in records.pauses:
         return None
+    if any(vote.holds for vote in records.pair.values()):
+        return None
     if any(name not in records.sessions for name in voters):
         return None
     return without_groups(voters, owners)

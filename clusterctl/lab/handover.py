@@ -8,7 +8,7 @@ from pathlib import Path
 from clusterctl.host.layout import context_text
 from clusterctl.lab import plan
 
-APPLY_TIMEOUT_S = 300.0
+COMMAND_TIMEOUT_S = 300.0
 SECRETS = ("pki/ca.crt", "pki/admin.crt", "pki/admin.key", "cluster.key")
 
 
@@ -20,22 +20,43 @@ def hand_over(lab: plan.Plan, report: Callable[[str], None]) -> None:
     (specs / "cluster.yaml").write_text(cluster_spec(lab))
     for node in lab.servers:
         (specs / f"{node.name}.yaml").write_text(server_spec(node))
-    # as any user would: with the context file, over the network
+    _clusterctl(lab, "apply", str(specs))
+    report(f"applied {specs}")
+    if len(lab.servers) == 2:
+        _protect_pair(lab, report)
+
+
+def _protect_pair(lab: plan.Plan, report: Callable[[str], None]) -> None:
+    """Drill both fence devices, because a pair uses no other without the store."""
+    names = [node.name for node in lab.servers]
+    wait = ("wait", f"cluster/{lab.name}", "--timeout", f"{COMMAND_TIMEOUT_S / 2:.0f}s", "--for")
+    for name in reversed(names):
+        _clusterctl(lab, *wait, "armed")
+        _clusterctl(lab, "drain", name)
+        _clusterctl(lab, "fence", "drill", name, "--yes-i-mean", name)
+        _clusterctl(lab, "undrain", name)
+        report(f"fence drill of {name} passed")
+    _clusterctl(lab, *wait, "protected")
+    report(f"the pair survives the loss of {' or '.join(names)}")
+
+
+def _clusterctl(lab: plan.Plan, *words: str) -> None:
+    """Run a command as any user would: with the context file, over the network."""
+    command = " ".join(words)
     try:
         done = subprocess.run(
-            [lab.python, "-m", "clusterctl.app", "apply", str(specs)],
+            [lab.python, "-m", "clusterctl.app", *words],
             env={**os.environ, "CLUSTERCTL_CONTEXT": str(lab.directory / "context.yaml")},
             cwd=lab.source,
             capture_output=True,
             text=True,
-            timeout=APPLY_TIMEOUT_S,
+            timeout=COMMAND_TIMEOUT_S,
             check=False,
         )
     except subprocess.TimeoutExpired:
-        raise plan.LabError(f"applying {specs} took longer than {APPLY_TIMEOUT_S:.0f} s") from None
+        raise plan.LabError(f"`{command}` took longer than {COMMAND_TIMEOUT_S:.0f} s") from None
     if done.returncode:
-        raise plan.LabError(f"apply of {specs}: {(done.stderr or done.stdout).strip()[-2000:]}")
-    report(f"applied {specs}")
+        raise plan.LabError(f"`{command}`: {(done.stderr or done.stdout).strip()[-2000:]}")
 
 
 def _write_context(lab: plan.Plan) -> None:

@@ -24,6 +24,7 @@ from clusterctl.lab import firmware, kernel, links, plan
 from clusterctl.lab.power import Ending
 
 POLL_S = 0.05
+SELDOM_S = 0.5
 BACKOFF_FIRST_S = 0.1
 BACKOFF_LAST_S = 5.0
 STABLE_S = 10.0
@@ -53,6 +54,7 @@ class Service:
     argv: list[str]
     needs: list[Path]
     real_time_priority: int = 0
+    poll_s: float = POLL_S
     pid: int = 0
     started: float = 0.0
     not_before: float = 0.0
@@ -105,6 +107,13 @@ def _services(lab: plan.Plan, node: plan.Node) -> list[Service]:
             [*launcher, "etcd", "--config-file", str(configuration / "etcd.yaml")],
             [configuration / "etcd.yaml"],
             real_time_priority=5,  # as its unit gives it
+        ),
+        Service(
+            "spare",
+            [lab.python, "-m", "reconciler.spare", "etcd"],
+            [Path("/var/lib/clusterctl/spare")],
+            real_time_priority=5,
+            poll_s=SELDOM_S,
         ),
         Service(
             "enrolment",
@@ -208,11 +217,8 @@ def _supervise(services: list[Service], environ: dict[str, str], sysrq: int) -> 
         signal.signal(number, signal.SIG_IGN)
     while True:
         _reap(services)
-        pending = False
-        for service in services:
-            if not service.pid:
-                pending = not _start(service, environ) or pending
-        timeout = POLL_S if pending else None
+        pending = [each for each in services if not each.pid and not _start(each, environ)]
+        timeout = min((POLL_S if each.started else each.poll_s for each in pending), default=None)
         readable, _, _ = select.select([wake_read, sysrq], [], [], timeout)
         if wake_read in readable:
             with contextlib.suppress(BlockingIOError):

@@ -15,9 +15,11 @@ from clusterctl.client.objects import Ref, find_ref, parse_ref
 from clusterctl.render.rows import NEEDS, document
 from clusterctl.text.table import clean
 from clusterctl.views.cluster_state import ClusterState, follow
+from clusterctl.views.pair import PairState, protection
 from reconciler.decide.records import Phase
 
 _STATES = {
+    "Cluster": tuple(str(state) for state in PairState),
     "Group": tuple(str(phase) for phase in Phase),
     "Server": ("online", "suspect", "offline", "fenced", "unknown"),
     "Resource": ("active", "inactive", "partial", "failed", "unknown"),
@@ -52,6 +54,8 @@ def command(
 ) -> ExitCode:
     """Wait until an object is in STATE: a group's phase, a server's state, exists or deleted.
 
+    A cluster of two servers is unprotected, armed or protected.
+
     The object does not have to exist yet. Exit 0 when it is in STATE, 6 if it cannot get there
     without an operator, and 7 on timeout. Several objects must all be in STATE at the same time.
     """
@@ -66,6 +70,7 @@ def command(
             targets = [_checked(find_ref(text, names), wanted) for text in refs]
             watched = Watched(targets[0], frozenset(wanted), targets[1:])
             kinds = {kind for target in targets for kind in NEEDS[target.kind]}
+            kinds |= {"Server", "Group"} if "Cluster" in {one.kind for one in targets} else set()
             states = follow(connection, kinds, cli.types())
             try:
                 async with asyncio.timeout(timeout_s):
@@ -154,6 +159,9 @@ def _state(cluster: ClusterState, ref: Ref) -> tuple[str, str]:
     """
     if not cluster.exists(ref):
         return "deleted", ""
+    is_cluster = ref.kind == "Cluster"
+    if is_cluster and cluster.specs and (pair := protection(cluster.specs, cluster.records)):
+        return pair.state.value, f" ({pair.missing})" if pair.missing else ""
     status = document(cluster, ref)["status"]
     reasons = "; ".join(status.get("reasons", ()))
     return str(status.get("phase") or status.get("state") or "exists"), (
