@@ -49,7 +49,11 @@ async def carry_out(
             Operation(id=operation_id, kind=OperationKind.CLEAR, target=""), output, cli, True
         )
         return ExitCode.DONE
-    operation = await finished(connection, operation_id, options.timeout_s)
+    return conclude(await finished(connection, operation_id, options.timeout_s), output, cli)
+
+
+def conclude(operation: Operation, output: str, cli: CliContext) -> ExitCode:
+    """Print the result of a finished operation. Raises `Failure` unless it is done."""
     if output == "json":
         print_operation(operation, output, cli, False)
     if operation.phase is OperationPhase.DONE:

@@ -13,6 +13,7 @@ from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.quorum import QuorumLost
 from clusterctl.client.settings import Choice, Settings, resolve
+from clusterctl.host.layout import Layout
 from clusterctl.text.style import Style, style_for
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.decide.keys import Keys
@@ -54,7 +55,7 @@ def discover_types() -> "TypeCatalogue":
 class CliContext:
     """The `click` context object (`ctx.obj`) of every command.
 
-    Tests can replace its store and clock.
+    Tests can replace its store, its clock and this server's files.
     """
 
     choice: Choice = field(default_factory=Choice)
@@ -65,6 +66,7 @@ class CliContext:
     ascii_only: bool = False
     debug: bool = False
     fixed: Settings | None = None  # a command's own choice, instead of a context file
+    layout: Layout = field(default_factory=Layout)
 
     @property
     def style(self) -> Style:

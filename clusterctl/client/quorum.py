@@ -6,6 +6,10 @@ from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from reconciler.ports.store import MemberHealth
 
+ON_THE_SURVIVOR = (
+    "if one server of a pair is down, run `status` and `fence` as root on the surviving server"
+)
+
 
 class QuorumLost(Failure):
     """The error raised when an etcd member reports that it has no leader."""
@@ -18,8 +22,12 @@ class QuorumLost(Failure):
         if here and away:
             text += f" (reachable: {', '.join(here)}; unreachable: {', '.join(away)})"
             command = f"on {' or '.join(away)}: systemctl start clusterctl-etcd"
-        text += (
-            ". Nothing starts or moves now. Groups with onStoreLoss: keep continue to run while "
-            "their server receives heartbeats from most other servers"
-        )
+        text += ". Nothing starts or moves now"
+        if len(members) == 2:
+            command += f"; {ON_THE_SURVIVOR}"
+        else:
+            text += (
+                ". Groups with onStoreLoss: keep continue to run while their server receives "
+                "heartbeats from most other servers"
+            )
         super().__init__(text, ExitCode.UNREACHABLE, command)

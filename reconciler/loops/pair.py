@@ -11,7 +11,7 @@ from typing import assert_never
 from reconciler.decide.actions import Reason, Write
 from reconciler.decide.pair import shot
 from reconciler.decide.pair.condition import condition
-from reconciler.decide.pair.files import Condition, Holder, Orders, Report
+from reconciler.decide.pair.files import Condition, Holder, Orders, Report, report_until
 from reconciler.decide.pair.from_store import orders_of, record_writes, records_of, specs_in
 from reconciler.decide.pair.protocol import PairDecision, decide_pair
 from reconciler.decide.pair.steps import (
@@ -195,6 +195,8 @@ class PairLoop:
             text=advice.text,
             next_command=advice.next_command,
             reply=self._fence.reply,
+            has_store=view.has_store,
+            until=report_until(view.now),
         )
 
     def _start_write(self, vote: Vote | None) -> None:

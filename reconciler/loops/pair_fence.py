@@ -181,14 +181,19 @@ class PairFence:
         return shot.why_called_off(view, began, level if reason is FenceReason.SILENT else None)
 
     async def _serve(self, request: Request, view: View, memory: Memory) -> None:
-        orders = view.orders
+        orders, begun = view.orders, False
         if (problem := refusal(view, memory, request)) is None and orders is not None:
             by_person = request.kind is RequestKind.CONFIRM
+            begun = not by_person
             problem = await (self._confirm if by_person else self._fence)(request, memory, orders)
         text = f"{memory.peer} is off, and {view.me} takes the spare vote"
         found = problem or Advice(text, "")
         self.reply = Reply(
-            id=request.id, ok=problem is None, text=found.text, next_command=found.next_command
+            id=request.id,
+            ok=problem is None,
+            text=found.text,
+            next_command=found.next_command,
+            begun=begun,
         )
 
     async def _fence(self, request: Request, memory: Memory, orders: Orders) -> Advice | None:

@@ -12,19 +12,22 @@ from clusterctl.actions.fencing import (
     check_level,
     switch_on,
 )
+from clusterctl.actions.local_fence import fence_locally
 from clusterctl.actions.operations import require
 from clusterctl.cli.global_options import ClusterCommand, output_option
 from clusterctl.cli.grammar import SERVER
-from clusterctl.cli.operations import OperationOptions, act, operate, operation_options
+from clusterctl.cli.operations import OperationOptions, act, conclude, operate, operation_options
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
+from clusterctl.client.local_pair import PairWithoutQuorum, or_local_pair
 from clusterctl.client.objects import Ref
 from clusterctl.render.rows import drill_words, reason_of
 from clusterctl.text.style import Style
 from clusterctl.text.table import age, clean, table
 from clusterctl.views.cluster_state import read_cluster_state
 from clusterctl.views.server import ServerView
+from reconciler.decide.pair.files import RequestKind
 from reconciler.decide.records import OperationKind
 
 DRILL_WAIT_S = 1200.0
@@ -58,6 +61,19 @@ def _confirmed_name(server: str, said: str | None, what: str) -> str:
     return name
 
 
+def _fence(cli: CliContext, kind: RequestKind, server: str, options: OperationOptions) -> ExitCode:
+    """Send the request to the coordinator, or to this server's agent if a pair has no quorum."""
+    verb = "fence" if kind is RequestKind.FENCE else "fence-confirm"
+    try:
+        with or_local_pair(cli):
+            return act(cli, verb, Ref("Server", server), options)
+    except PairWithoutQuorum as error:
+        pair = error.pair
+    # Even with --no-wait: there is no store in which the result could be looked up later.
+    done = asyncio.run(fence_locally(cli, pair, kind, server, options.why, options.timeout_s))
+    return conclude(done, options.output, cli)
+
+
 @command.command(cls=ClusterCommand)
 @click.argument("server", type=SERVER)
 @click.option(
@@ -68,10 +84,11 @@ def _confirmed_name(server: str, said: str | None, what: str) -> str:
 def off(cli: CliContext, server: str, said: str | None, options: OperationOptions) -> ExitCode:
     """Power off SERVER through its fence device, and verify that it is off.
 
-    SERVER stays off until `clusterctl fence on SERVER`, regardless of its afterFence setting.
+    SERVER stays off until `clusterctl fence on SERVER`, regardless of its afterFence setting. If a
+    pair has no quorum, run this as root on the other server; it then always waits for the result.
     """
     name = _confirmed_name(server, said, f"This powers {server} off immediately.")
-    return act(cli, "fence", Ref("Server", name), options)
+    return _fence(cli, RequestKind.FENCE, name, options)
 
 
 @command.command(cls=ClusterCommand)
@@ -107,11 +124,12 @@ def confirm(cli: CliContext, server: str, said: str | None, options: OperationOp
 
     If the server is still running, two servers will run the same group, and data may be lost. This
     is refused while the server sends heartbeats, has a store session, or responds on one of its
-    addresses.
+    addresses. If a pair has no quorum, run this as root on the surviving server; it then always
+    waits for the result.
     """
     what = f"You confirm that the power of {server} is off."
     name = _confirmed_name(server, said, what)
-    return act(cli, "fence-confirm", Ref("Server", name), options)
+    return _fence(cli, RequestKind.CONFIRM, name, options)
 
 
 @command.command(cls=ClusterCommand)

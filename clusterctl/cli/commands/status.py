@@ -10,13 +10,14 @@ from clusterctl.cli.global_options import ClusterCommand, output_option
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import CheckCode, ExitCode
 from clusterctl.client.failure import explained
+from clusterctl.client.local_pair import LocalPair, PairWithoutQuorum, or_local_pair
 from clusterctl.client.quorum import QuorumLost
 from clusterctl.render.jobs import job_lines
 from clusterctl.render.rows import fencing
 from clusterctl.text.style import Style
 from clusterctl.text.table import clean, since, table
 from clusterctl.views.cluster_state import ClusterState, follow, read_cluster_state
-from clusterctl.views.health import WORDS, Health, Severity, cluster_health
+from clusterctl.views.health import WORDS, Attention, Health, Severity, cluster_health
 from clusterctl.views.liveness import HEARD
 from clusterctl.views.maintenance import (
     paused_mark,
@@ -47,16 +48,28 @@ def command(cli: CliContext, check: bool, watch: bool, output: str) -> int:
     """Show the state of the cluster, its servers and groups, and what needs attention."""
     if check:
         return _check(cli)
-    if watch:
-        asyncio.run(_watch(cli, output))
-        return ExitCode.DONE
-    name, cluster, found = asyncio.run(_read(cli))
+    try:
+        with or_local_pair(cli):
+            if watch:
+                asyncio.run(_watch(cli, output))
+                return ExitCode.DONE
+            name, cluster, found = asyncio.run(_read(cli))
+    except PairWithoutQuorum as error:
+        if output == "json":
+            click.echo(json.dumps(_json_of(error.pair), indent=None if watch else 2))
+        raise
     if output == "json":
         click.echo(json.dumps(found.to_json(name), indent=2))
         return ExitCode.DONE
     for line in status_lines(name, cluster, found, cli.style):
         click.echo(cli.style.plain(line))
     return ExitCode.DONE
+
+
+def _json_of(pair: LocalPair) -> dict[str, object]:
+    """Return the usual document, in which everything that only the store knows is empty."""
+    problem = Attention(Severity.CRITICAL, "store", pair.text, pair.next_command)
+    return Health((), (), (), (problem,), None, 0).to_json(pair.cluster) | {"pair": pair.to_json()}
 
 
 async def _read(cli: CliContext) -> tuple[str, ClusterState, Health]:
@@ -91,7 +104,12 @@ async def _watch(cli: CliContext, output: str) -> None:
 
 def _check(cli: CliContext) -> int:
     try:
-        name, _, found = asyncio.run(_read(cli))
+        with or_local_pair(cli):
+            name, _, found = asyncio.run(_read(cli))
+    except PairWithoutQuorum as error:
+        pair = error.pair
+        click.echo(f"CRITICAL - {pair.cluster}: {clean(pair.text)}; next: {pair.next_command}")
+        return CheckCode.CRITICAL
     except Exception as error:
         failure = explained(error)
         if failure is None:

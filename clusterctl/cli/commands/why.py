@@ -10,6 +10,7 @@ from clusterctl.cli.global_options import ClusterCommand, output_option
 from clusterctl.cli.grammar import OBJECT
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.local_pair import PairWithoutQuorum, or_local_pair
 from clusterctl.client.objects import find_ref
 from clusterctl.render.rows import NEEDS
 from clusterctl.render.why import why_lines
@@ -43,7 +44,16 @@ def command(cli: CliContext, ref: str, output: str) -> ExitCode:
             cluster = await read_cluster_state(connection, NEEDS[wanted.kind], cli.types())
             return explained(wanted, cluster, await read_events(connection))
 
-    explanation = asyncio.run(work())
+    try:
+        with or_local_pair(cli):
+            explanation = asyncio.run(work())
+    except PairWithoutQuorum as error:
+        if output == "json":
+            told = Explanation(
+                ref, "unknown", because=(error.message,), next_command=error.next_command
+            )
+            click.echo(json.dumps(told.to_json(), indent=2))
+        raise
     if output == "json":
         click.echo(json.dumps(explanation.to_json(), indent=2))
         return ExitCode.DONE

@@ -6,6 +6,9 @@ from typing import Any
 from reconciler.decide.device_identity import Known
 from reconciler.decide.records import FenceRecord, Record
 
+REPORT_EVERY_S = 2.0
+REPORT_VALID_S = 10.0
+
 
 class Memory(Record):
     """This server's state in the protocol. It is kept in /run, so it ends with the boot.
@@ -102,12 +105,13 @@ class Request(Record):
 
 
 class Reply(Record):
-    """The agent's reply to the `Request` with this id."""
+    """The agent's reply to the `Request` with this id. `begun` means that no guard refused it."""
 
     id: str
     ok: bool
     text: str
     next_command: str = ""
+    begun: bool = False
 
 
 class Condition(StrEnum):
@@ -131,7 +135,8 @@ class Condition(StrEnum):
 class Report(Record):
     """What the agent tells commands on this server, which cannot ask the store.
 
-    `next_command` is set if an operator must act.
+    `next_command` is set if an operator must act. A running agent replaces the report before
+    `until` (CLOCK_MONOTONIC). It serves no request while it `has_store`.
     """
 
     server: str
@@ -141,3 +146,13 @@ class Report(Record):
     text: str
     next_command: str = ""
     reply: Reply | None = None
+    has_store: bool = False
+    until: float = 0.0
+
+    def is_fresh(self, now: float) -> bool:
+        return 0 < self.until - now <= REPORT_VALID_S
+
+
+def report_until(now: float) -> float:
+    """Return `Report.until`. It advances in steps, so an unchanged report is seldom written."""
+    return now // REPORT_EVERY_S * REPORT_EVERY_S + REPORT_VALID_S

@@ -87,11 +87,7 @@ def why_unable(view: View, memory: Memory) -> tuple[Condition, Advice] | None:
     if view.fork is not None:
         return Condition.FORKED, fork_advice(view.fork.evidence, peer)
     if not memory.armed:
-        text = (
-            f"{me} cannot tell whether {peer} has newer data, so it waits; start {peer}, or give "
-            f"up the writes that only {peer} may have"
-        )
-        return Condition.NOT_CURRENT, Advice(text, _recover(peer))
+        return Condition.NOT_CURRENT, not_current_advice(me, peer)
     if view.spare_problem:
         text = f"{me} cannot start the spare member: {view.spare_problem}; start {peer}"
         return Condition.NO_SPARE, Advice(text, "clusterctl doctor")
@@ -136,6 +132,14 @@ def why_called_off(view: View, began: Memory, level: int | None) -> str:
         return f"{NOT_SENT}: the fence device of {memory.peer} has changed"
     is_back = view.hears_peer or view.findings.peer is Member.ANSWERS
     return f"{NOT_SENT}: {memory.peer} is heard again" if is_back else ""
+
+
+def not_current_advice(me: str, peer: str) -> Advice:
+    text = (
+        f"{me} cannot tell whether {peer} has newer data, so it waits; start {peer}, or give "
+        f"up the writes that only {peer} may have"
+    )
+    return Advice(text, _recover(peer))
 
 
 def fork_advice(evidence: str, peer: str) -> Advice:

@@ -15,6 +15,7 @@ from pydantic import Field
 from clusterctl.app import run
 from clusterctl.client.connection import CliContext
 from clusterctl.client.settings import Choice, Settings
+from clusterctl.host.layout import Layout
 from reconciler.decide.actions import Advice
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import (
@@ -254,6 +255,7 @@ class FakeCluster:
             open_store=self.open_store,
             clock=SteadyClock(),
             types=lambda: self.catalogue,
+            layout=Layout(self.directory / "host"),
         )
         self.monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(stdin)))
         self.capsys.readouterr()

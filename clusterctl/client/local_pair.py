@@ -1,0 +1,139 @@
+"""Reads what this server knows about its pair, for commands that find the store without quorum."""
+
+import json
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
+
+from clusterctl.client.connection import CliContext
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure, explained
+from clusterctl.client.quorum import ON_THE_SURVIVOR, QuorumLost
+from reconciler.adapters.linux.pair_files import LinuxPairFiles
+from reconciler.decide.actions import Advice
+from reconciler.decide.pair.files import Condition, Report
+from reconciler.decide.pair.shot import fork_advice, not_current_advice
+from reconciler.ports.store import Unavailable
+from specs.errors import SpecError
+
+if TYPE_CHECKING:
+    from reconciler.config import AgentConfig
+
+NO_AGENT = "no-agent"
+_ENDPOINTS_OF_TWO = (2, 4)  # on one network, or on two
+
+
+@dataclass(frozen=True, slots=True)
+class LocalPair:
+    """The pair as this server sees it. `report` is None unless its agent can serve a request."""
+
+    cluster: str
+    server: str
+    peer: str
+    condition: str
+    advice: Advice
+    files: LinuxPairFiles
+    report: Report | None = None
+
+    @property
+    def text(self) -> str:
+        return f"the store has no quorum: {self.advice.text}"
+
+    @property
+    def next_command(self) -> str:
+        return self.advice.next_command or "clusterctl status"
+
+    def to_json(self) -> dict[str, Any]:
+        """Return `pair` in the output of `status -o json`."""
+        return {
+            "state": "forked" if self.condition == Condition.FORKED else "unprotected",
+            "reason": self.advice.text,
+            "next": self.next_command,
+            "condition": self.condition,
+            "server": self.server,
+            "peer": self.peer,
+        }
+
+
+class PairWithoutQuorum(Failure):
+    """The store has no quorum, and this machine is a server of the pair."""
+
+    def __init__(self, pair: LocalPair) -> None:
+        super().__init__(pair.text, ExitCode.UNREACHABLE, pair.next_command)
+        self.pair = pair
+
+
+@contextmanager
+def or_local_pair(cli: CliContext) -> Iterator[None]:
+    """Raise `PairWithoutQuorum` instead of a store's error, if this server can explain it."""
+    try:
+        yield
+    except (QuorumLost, Unavailable) as error:
+        if (pair := local_pair(cli)) is not None:
+            if pair.report is not None and pair.report.has_store:
+                raise  # the agent reaches the store, so the fault is on this command's side
+            raise PairWithoutQuorum(pair) from error
+        may_be_pair = len(cli.settings().endpoints) in _ENDPOINTS_OF_TWO
+        if isinstance(error, QuorumLost) or not may_be_pair:
+            raise
+        if (failure := explained(error)) is None:
+            raise
+        step = f"{failure.next_command}; {ON_THE_SURVIVOR}"
+        raise Failure(failure.message, failure.code, step) from error
+
+
+def local_pair(cli: CliContext) -> LocalPair | None:
+    """Return None unless this machine is in the chosen cluster's pair, and the user is root."""
+    from reconciler.config import load_config
+
+    settings = cli.settings()
+    try:
+        config = load_config(cli.layout.agent_config)
+        # Two clusters may have the same name.
+        if config.cluster != settings.cluster or not {*config.endpoints} & {*settings.endpoints}:
+            return None
+        return _read(cli, config)
+    except (SpecError, PermissionError):
+        return None
+
+
+def _read(cli: CliContext, config: "AgentConfig") -> LocalPair | None:
+    files, me = LinuxPairFiles(config.state_directory, config.run_directory), config.server
+    report = files.report()
+    if report is not None and report.is_fresh(cli.clock.now()):
+        advice = Advice(report.text, report.next_command)
+        return LocalPair(config.cluster, me, report.peer, report.condition, advice, files, report)
+    known = report or files.memory()
+    peer = known.peer if known else _planned_peer(cli, config)
+    if peer is None:
+        return None
+    condition: str
+    if (fork := files.fork()) is not None:
+        condition, advice = Condition.FORKED, fork_advice(fork.evidence, peer)
+    elif known is not None:
+        text = f"the agent of {me} is not responding, so {me} cannot continue without {peer}"
+        condition, advice = NO_AGENT, Advice(text, "systemctl restart clusterctl-agent")
+    elif files.holder() is not None:
+        text = f"{me} has the spare vote, and waits for its store member and the spare to start"
+        look = "systemctl status clusterctl-etcd clusterctl-spare"
+        condition, advice = Condition.HOLDING, Advice(text, look)
+    else:  # it has not seen the store since it booted
+        condition, advice = Condition.NOT_CURRENT, not_current_advice(me, peer)
+    return LocalPair(config.cluster, me, peer, condition, advice, files)
+
+
+def _planned_peer(cli: CliContext, config: "AgentConfig") -> str | None:
+    """Return the other server according to the spare's folder, which survives a reboot."""
+    from reconciler.spare import NAME, SparePaths, read_text
+
+    paths = SparePaths(cli.layout.configuration, config.state_directory, config.run_directory)
+    try:
+        listed = json.loads(read_text(paths.own("plan.json")))["initial-cluster"].split(",")
+        members = [(name, urlsplit(url).hostname) for name, url in (m.split("=") for m in listed)]
+    except (ValueError, LookupError, TypeError, AttributeError):
+        return None
+    if not {urlsplit(url).hostname for url in config.endpoints} <= {host for _, host in members}:
+        return None  # the folder is left over: the cluster has grown since
+    return next((name for name, _ in members if name not in (NAME, config.server)), None)
