@@ -15,6 +15,8 @@ AGENT = "clusterctl-agent.service"
 ENROLMENT = "clusterctl-enrolment.service"
 DRAIN = "clusterctl-drain.service"
 STATUS = "clusterctl-status.service"  # the unit of the agent starts it
+SPARE_PATH = "clusterctl-spare.path"  # the units of the agent and of etcd start it
+SPARE = "clusterctl-spare.service"  # `SPARE_PATH` starts it in a pair, also after a stop
 FOREIGN_ETCD = "etcd.service"
 
 SYSTEMD_RUNS = Path("/run/systemd/system")

@@ -92,8 +92,9 @@ def install(lab: plan.Plan, root: Path) -> None:
     if not (root / "usr/bin/etcd").exists():
         _link(root / "usr/bin/etcd", shutil.which("etcd", path=init.environment(lab)["PATH"]) or "")
     folder = next(each for each in UNITS if each.is_dir())
-    for unit in folder.glob("*.service"):
+    for unit in folder.glob("clusterctl-*"):
         shutil.copy(unit, root / "usr/lib/systemd/system" / unit.name)
+    for unit in folder.glob("*.service"):
         changes = root / "etc/systemd/system" / f"{unit.name}.d"
         changes.mkdir(exist_ok=True)
         name = unit.stem.removeprefix("clusterctl-")

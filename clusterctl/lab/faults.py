@@ -10,7 +10,7 @@ from clusterctl.lab import inside, links, plan, power
 
 CUT_TABLE = "clusterctl-cut"
 FREEZE_TIMEOUT_S = 5.0
-PROGRAMS = ("agent", "pulse", "etcd", "enrolment", "runner", "probe")
+PROGRAMS = ("agent", "pulse", "etcd", "enrolment", "runner", "probe", "spare")
 # What a cut may be limited to, as nftables says it; a cut of `all` needs no match.
 TRAFFIC = {
     "all": ("",),

@@ -27,7 +27,9 @@ MODULES = {
     "clusterctl.bootstrap.enrolment": "enrolment",
     "reconciler.runner": "runner",
     "reconciler.probe": "probe",
+    "reconciler.spare": "spare",
 }
+SPARE_CONFIG = "/var/lib/clusterctl/spare/etcd.yaml"
 
 
 def root_pid(lab: plan.Plan) -> int:
@@ -253,5 +255,5 @@ def processes(node_power: power.Power) -> dict[str, list[int]]:
 def _kind(command: Sequence[bytes]) -> str | None:
     words = [word.decode(errors="replace") for word in command]
     if words[0].rpartition("/")[2] == "etcd":
-        return "etcd"
+        return "spare" if SPARE_CONFIG in words else "etcd"
     return next((MODULES[word] for word in words[1:] if word in MODULES), None)

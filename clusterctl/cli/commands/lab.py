@@ -291,7 +291,7 @@ _signal_command(
     "kill",
     """Kill a server (as `crash`) or one of its programs with SIGKILL.
 
-    Programs: agent, pulse (the heartbeat daemon), etcd, enrolment, runner, probe.
+    Programs: agent, pulse (the heartbeat daemon), etcd, enrolment, runner, probe, spare.
     """,
 )
 _signal_command("pause", "Freeze a server or one of its programs.")

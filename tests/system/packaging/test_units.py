@@ -4,6 +4,7 @@ agent tells systemd."""
 import os
 import re
 import socket
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,7 @@ import pytest
 from clusterctl.bootstrap import units
 from clusterctl.host.layout import BootstrapError
 from reconciler.adapters.linux.notify import READY, notify
+from reconciler.spare import SparePaths
 
 UNITS = Path(__file__).parents[3] / "packaging/systemd"
 SYSTEMCTL = """#!/bin/sh
@@ -87,11 +89,54 @@ def test_without_systemd_or_units_nothing_is_started(
 
 def test_units_that_are_started_are_packaged() -> None:
     by_hand = ["clusterctl-sync.service"]
-    packaged = {path.name for path in UNITS.glob("*.service")}
+    packaged = {path.name for path in UNITS.iterdir()}
     started = {units.ETCD, units.AGENT, units.ENROLMENT, units.DRAIN, units.STATUS}
-    assert {*started, *by_hand} == packaged
-    for path in UNITS.glob("*.service"):
+    assert {*started, units.SPARE, units.SPARE_PATH, *by_hand} == packaged
+    for path in UNITS.iterdir():
         assert re.search(r"^ConditionPathExists=/etc/clusterctl/", path.read_text(), re.MULTILINE)
+
+
+def values(unit: str, key: str) -> list[str]:
+    return " ".join(re.findall(rf"^{key}=(.*)$", (UNITS / unit).read_text(), re.MULTILINE)).split()
+
+
+def test_the_spare_starts_with_its_folder_and_needs_no_enabling() -> None:
+    folder = [str(SparePaths(Path(), Path("/var/lib/clusterctl"), Path()).own(""))]
+    assert values(units.SPARE_PATH, "PathExists") == values(units.SPARE, "ReadWritePaths") == folder
+    for unit in (units.AGENT, units.ETCD):
+        assert units.SPARE_PATH in values(unit, "Wants")
+    # systemd would trigger a service with any other condition again and again
+    conditions = values(units.SPARE, r"Condition\w+")
+    assert conditions == [*values(units.SPARE_PATH, r"Condition\w+"), *folder]
+    assert values(units.SPARE, "Restart") == ["always"]
+    assert not values(units.SPARE, "(?:PartOf|BindsTo|Requires)")  # it outlives agent and member
+
+
+def run_script(name: str, root: Path, *arguments: str) -> None:
+    """Run a script of the package with its paths moved below `root`."""
+    (root / "run/systemd/system").mkdir(parents=True)
+    (root / "opt/clusterctl/lib").mkdir(parents=True)
+    text = (UNITS.parent / "deb" / name).read_text()
+    script = re.sub(r"(?<![\w/])/(?=(run|opt|var)/)", f"{root}/", text)
+    subprocess.run(["sh", "-c", script, name, *arguments], check=True, timeout=60)
+
+
+@pytest.mark.parametrize("holds", [False, True])
+def test_an_upgrade_restarts_only_a_spare_that_waits(systemctl: Path, holds: bool) -> None:
+    log = write(systemctl)
+    holder = SparePaths(Path(), systemctl / "var/lib/clusterctl", Path()).holder
+    if holds:
+        holder.parent.mkdir(parents=True)
+        holder.touch()
+    run_script("postinst", systemctl, "configure", "0.2.0")
+    assert f"try-restart {units.AGENT}" in log.read_text()
+    assert (units.SPARE in log.read_text()) is not holds
+
+
+def test_a_removal_stops_the_spare_and_its_trigger(systemctl: Path) -> None:
+    log = write(systemctl)
+    run_script("prerm", systemctl, "remove")
+    assert f"stop {units.SPARE_PATH} {units.SPARE}" in log.read_text().splitlines()
 
 
 def test_services_outlive_the_agents_unit() -> None:
@@ -103,7 +148,7 @@ def test_services_outlive_the_agents_unit() -> None:
 def test_a_shutdown_drains_before_anything_that_it_needs_is_stopped() -> None:
     text = (UNITS / units.DRAIN).read_text()
     after = " ".join(re.findall(r"^After=(.*)$", text, re.MULTILINE)).split()
-    assert {units.AGENT, units.ETCD, "network-online.target"} <= set(after)
+    assert {units.AGENT, units.ETCD, units.SPARE, "network-online.target"} <= set(after)
     # else sessions are closed, and idle mounts taken away, while groups use them
     assert {"open-iscsi.service", "multipathd.service", "remote-fs.target"} <= set(after)
     assert "RemainAfterExit=yes" in text
