@@ -3,6 +3,8 @@
 Called by `cluster refresh`. Only one member restarts at a time, and only while the other members
 have a quorum without it. The previous configuration is kept until the member works again. Therefore
 an interrupted restart can be repeated, and a failed restart is rolled back.
+
+In a pair, the agent yields the spare vote while its server has the turn to restart.
 """
 
 import asyncio
@@ -19,11 +21,14 @@ from clusterctl.client.connection import discover_types
 from clusterctl.host.facts import Facts, read_facts
 from clusterctl.host.layout import BootstrapError, Layout, write_file
 from clusterctl.views.cluster_state import parse_kinds
+from clusterctl.views.stored import read_records
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd import EtcdStore, TlsFiles
 from reconciler.config import load_config
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import FenceIntent
+from reconciler.decide.records.servers import MemberRestart
+from reconciler.decide.servers.handover import Handover, handover
 from reconciler.ports.store import (
     Indeterminate,
     Put,
@@ -36,10 +41,11 @@ from reconciler.ports.store import (
 from reconciler.repository import SpecRepository
 
 BACK_S = 60.0
-TURN_TTL_S = 3 * BACK_S  # outlasts a restart that fails and the one that undoes it
+TURN_TTL_S = 4 * BACK_S  # outlasts the waits, a restart that fails and the one that undoes it
 TURN_WAIT_S = 300.0
 ASK_S = 3.0
 SETTLE_S = 10.0
+HANDOVER_S = 30.0
 POLL_S = 0.25
 
 
@@ -70,7 +76,8 @@ async def roll(layout: Layout, *, force: bool = False, allow_outage: bool = Fals
     Raises `BootstrapError` and `StoreError`.
 
     `force` restarts the member even if its configuration is unchanged. `allow_outage` permits the
-    restart in a store of one or two members, which loses its quorum during a restart.
+    restart in a store of one or two members, which loses its quorum during a restart unless it is
+    a pair's.
     """
     if not layout.etcd_config.exists():
         return Outcome("none")
@@ -154,6 +161,7 @@ class _Step:
     async def _obstacle(self, *, allow_outage: bool) -> str:
         """Return why the member must not restart now, or ""."""
         voters = await self._settled_voters()
+        vote = await self._handover() if len(voters) == 2 else Handover.NO_PAIR
         slot = await self.store.get(self.keys.fence_slot)
         if slot is not None and not FenceIntent.from_bytes(slot.value).closed:
             return "a server is being fenced"
@@ -164,12 +172,30 @@ class _Step:
             return ""
         if away := sorted(name for name, follows in others.items() if not follows):
             return f"the store would lose its quorum, since {', '.join(away)} does not answer"
-        if allow_outage:
+        if allow_outage or vote is Handover.DONE:
             return ""
+        if vote is not Handover.NO_PAIR:
+            return (
+                f"{', '.join(others)} has not taken the spare vote, so the store would be "
+                "unavailable during the restart; see `clusterctl doctor`, or accept this outage "
+                "with --allow-outage"
+            )
         return (
             "a store of fewer than 3 members is unavailable during the restart; accept this "
             "outage with --allow-outage"
         )
+
+    async def _handover(self) -> Handover:
+        """Wait up to `HANDOVER_S` until the other server of a pair runs the spare member."""
+        loop, found = asyncio.get_running_loop(), Handover.PENDING
+        deadline = loop.time() + HANDOVER_S
+        while found is Handover.PENDING and loop.time() < deadline:
+            await asyncio.sleep(POLL_S)  # the agents need a moment to see whose turn it is
+            with suppress(Unavailable):  # the server that takes the vote also takes the leadership
+                listed = await self.store.list(self.keys.run, timeout_s=ASK_S)
+                run = read_records(self.keys, ((item.key, item.value) for item in listed.items))
+                found = handover(self.server, run.spare, run.pair, run.sessions, run.cordons)
+        return found
 
     async def _settled_voters(self) -> dict[str, bool]:
         """Return which voting members follow the leader, waiting up to `SETTLE_S` for all of them.
@@ -216,7 +242,7 @@ async def _turn(store: Store, keys: Keys, server: str) -> AsyncIterator[bool]:
     If this process is killed, the lock is released when its lease expires.
     """
     key, loop = keys.member_restart, asyncio.get_running_loop()
-    value = json.dumps({"server": server, "nonce": secrets.token_hex(8)}).encode()
+    value = MemberRestart(server=server, nonce=secrets.token_hex(8)).to_bytes()
     deadline = loop.time() + TURN_WAIT_S
     while loop.time() < deadline:
         lease = None

@@ -46,6 +46,7 @@ from reconciler.decide.records.notices import Delivery, PostedFailure
 from reconciler.decide.records.pair import Spare, Vote
 from reconciler.decide.records.preparations import Prepared
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
+from reconciler.decide.records.servers import MemberRestart
 from reconciler.decide.records.strays import StrayReport
 from specs.cluster import Cluster, Timing
 from specs.group import Group
@@ -376,6 +377,7 @@ class Snapshot:
     known_store: KnownStore | None = None
     store_life: Stored[StoreLife] | None = None
     spare: Stored[Spare] | None = None
+    member_restart: Stored[MemberRestart] | None = None
     pair: Mapping[str, Stored[Vote]] = field(default_factory=dict)
     pair_standing: PairStanding = PairStanding()
     cordons: Mapping[str, Stored[Cordon]] = field(default_factory=dict)

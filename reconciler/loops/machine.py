@@ -9,6 +9,7 @@ groups. Self-fencing does not use this module, because it must not be limited or
 from reconciler.decide.actions import ActOnMachine, ForgetMachineActions
 from reconciler.decide.local.machine_actions import IN_ORDER, MachineAction
 from reconciler.decide.records import OperationKind, Phase, Requester
+from reconciler.decide.servers.handover import awaits_handover
 from reconciler.decide.snapshot import PastAction
 from reconciler.loops.asking import ask
 from reconciler.loops.state import AgentState
@@ -86,14 +87,19 @@ class MachineActions:
     async def _evacuate(self, reason: str) -> None:
         """Drain this server until its next reboot, as a graceful shutdown does.
 
-        The server accepts no new groups, and its groups move to other servers.
+        The server accepts no new groups, and its groups move to other servers. In a pair, the other
+        server takes the spare vote.
         """
         state = self._state
         name = (Requester.FINAL_ACTION, state.me)
         await ask(state, OperationKind.DRAIN, f"server/{state.me}", name, reason, state.boot_id)
         end = state.clock.now() + LEAVE_S
-        while self._runs_something() and state.clock.now() < end:
+        while (self._runs_something() or self._awaits_spare()) and state.clock.now() < end:
             await state.clock.sleep(_POLL_S)
+
+    def _awaits_spare(self) -> bool:
+        snapshot = self._state.snapshot()
+        return snapshot is not None and awaits_handover(snapshot)
 
     def _runs_something(self) -> bool:
         return any(group.phase is not Phase.OFFLINE for group in self._state.local_groups.values())

@@ -348,6 +348,7 @@ class AgentState:
             complete_since=self.cache.complete_since,
             coordinator=singles["coordinator"],
             fence_slot=singles["fence-slot"],
+            member_restart=singles["member-restart"],
             store_members=self.store_members,
             local_prepared=self.local_prepared,
             unreadable=frozenset(self.cache.unreadable),

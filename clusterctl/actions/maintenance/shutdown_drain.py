@@ -4,6 +4,9 @@ When the wait is over, systemd stops the agent. A server that still owns a group
 fenced while the group is stopping. So this module waits for the groups themselves, whose stops have
 their own timeouts. It does not wait for the drain operation, which also finishes when an agent
 merely restarts.
+
+A server of a pair also waits until the other one runs the spare member. Otherwise the store would
+lose its quorum, and the other server would fence this one to get it back.
 """
 
 from contextlib import suppress
@@ -12,6 +15,7 @@ from clusterctl.client.connection import Connection
 from clusterctl.views.cluster_state import read_run
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Phase
+from reconciler.decide.servers.handover import Handover, handover
 from reconciler.ports.store import StoreError
 
 POLL_S = 0.5
@@ -40,7 +44,10 @@ def _is_needed(records: StoredRecords, server: str, stopping: set[str]) -> bool:
     """
     leaving = {name for name, cordon in records.cordons.items() if cordon.ending_boot}
     owns = any(not _is_released(records, group) for group in records.groups_on.get(server, ()))
-    return owns or bool(records.pending_operations(f"server/{server}") or stopping & leaving)
+    if owns or records.pending_operations(f"server/{server}") or stopping & leaving:
+        return True
+    found = handover(server, records.spare, records.pair, records.sessions, records.cordons)
+    return found is Handover.PENDING
 
 
 def _is_released(records: StoredRecords, group: str) -> bool:

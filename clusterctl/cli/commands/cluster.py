@@ -330,7 +330,7 @@ def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
     "--allow-outage",
     is_flag=True,
     help="Restart the store member even if the store has fewer than 3 members and is "
-    "unavailable meanwhile.",
+    "unavailable meanwhile. A pair does not need this.",
 )
 @output_option("text", "json")
 @explained

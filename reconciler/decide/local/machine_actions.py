@@ -10,13 +10,14 @@ after a failed stop.
 from enum import StrEnum
 
 from reconciler.decide.actions import ActOnMachine, Effect, ForgetMachineActions
+from reconciler.decide.fencing.drills import drilled_levels
 from reconciler.decide.ownership.retry import recent_failures
 from reconciler.decide.records import CauseCode, OperationKind, OperationPhase, Wanted
 from reconciler.decide.records.maintenance import pause_words
 from reconciler.decide.servers.drain import in_procedure
 from reconciler.decide.servers.membership import Standing, session_proven, standing
 from reconciler.decide.servers.pause import pause_on
-from reconciler.decide.servers.spare_vote import spare_can_replace
+from reconciler.decide.servers.spare_vote import partner, spare_can_replace, spare_replaces
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import is_recent
 from specs.group import Group
@@ -45,13 +46,23 @@ OF_GROUPS = {
 }
 
 
-def machine_obstacle(snapshot: Snapshot) -> str:
+def machine_obstacle(snapshot: Snapshot, action: str = MachineAction.REBOOT) -> str:
     """Explain why this server must not take a final action on itself; "" if it may."""
     if not session_proven(snapshot):
         return "a final action needs a valid store session, which this server does not have"
     if (pause := pause_on(snapshot, snapshot.me)) is not None:
         return pause_words(pause)
-    return needed_here(snapshot) or limit_reached(snapshot)
+    return needed_here(snapshot) or _needs_drill(snapshot, action) or limit_reached(snapshot)
+
+
+def _needs_drill(snapshot: Snapshot, action: str) -> str:
+    """Explain why a pair would lose its store by an action that hands over no vote, or ""."""
+    me, other = snapshot.me, partner(snapshot, snapshot.me)
+    if other is None or action in IN_ORDER:
+        return ""
+    if spare_replaces(snapshot, me) or drilled_levels(snapshot, me):
+        return ""
+    return f"{other} would lose the store, because no fence device of {me} has passed a drill"
 
 
 def needed_here(snapshot: Snapshot) -> str:

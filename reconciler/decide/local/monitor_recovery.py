@@ -187,7 +187,7 @@ def obstacles_to(
     if spec.recovery.final_action == "none":
         found.pop(Step.FINAL, None)
     elif spec.recovery.final_action in set(MachineAction) and (
-        reason := _stays_on(snapshot, final_wall)
+        reason := _stays_on(snapshot, spec.recovery.final_action, final_wall)
     ):
         found.setdefault(Step.FINAL, Obstacle(reason, passes=True))
     return found
@@ -212,11 +212,11 @@ def _busy(snapshot: Snapshot, group: str) -> str:
     return f"group {group}: {refused}" if refused else ""
 
 
-def _stays_on(snapshot: Snapshot, final_wall: float | None) -> str:
+def _stays_on(snapshot: Snapshot, action: str, final_wall: float | None) -> str:
     """Explain why a monitor's final action, such as a reboot, is not allowed on this server now."""
     if final_wall is not None and is_recent(final_wall, FINAL_AGAIN_S, snapshot.wall):
         return "this monitor already took its final action here within the last hour"
-    return machine_obstacle(snapshot)
+    return machine_obstacle(snapshot, action)
 
 
 def _stays(snapshot: Snapshot, group: str) -> str:

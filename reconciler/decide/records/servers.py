@@ -55,6 +55,12 @@ class Coordinator(Record):
     incarnation: str
 
 
+class MemberRestart(Record):
+    """The one server whose store member may restart now (run/member-restart). It has a lease."""
+
+    server: str
+
+
 class Cordon(RequestedRecord):
     """Marks a server as drained: its groups move away, and it accepts no new ones.
 

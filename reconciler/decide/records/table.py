@@ -27,6 +27,7 @@ from reconciler.decide.records.servers import (
     Coordinator,
     Cordon,
     Hold,
+    MemberRestart,
     Promise,
     Session,
     StoreLife,
@@ -68,6 +69,7 @@ SINGLES: Mapping[str, type[Record]] = {
     "fence-slot": FenceIntent,
     "store": StoreLife,
     "spare": Spare,
+    "member-restart": MemberRestart,
 }
 """The record class of each area that has a single key, run/<area>."""
 

@@ -53,7 +53,12 @@ def spare_can_replace(snapshot: Snapshot, server: str) -> bool:
 
 
 def must_yield(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the server is about to go down, so that its partner should take the vote."""
+    """Return whether the server or its store member is about to go down.
+
+    Its partner should then take the vote.
+    """
+    if snapshot.member_restart is not None and snapshot.member_restart.record.server == server:
+        return True
     cordon = cordon_of(snapshot, server)
     has_rebooted = server == snapshot.me and cordon and cordon.ending_boot != snapshot.boot_id
     return (is_leaving(snapshot, server) and not has_rebooted) or any(

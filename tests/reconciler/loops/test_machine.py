@@ -7,13 +7,14 @@ import pytest
 
 from reconciler.decide.actions import ActOnMachine, ForgetMachineActions
 from reconciler.decide.records import Operation, Phase
-from reconciler.decide.snapshot import LocalGroup, PastAction
+from reconciler.decide.snapshot import LocalGroup, PastAction, Snapshot
 from reconciler.loops.machine import MachineActions
 from reconciler.loops.state import AgentState
 from reconciler.ports.machine import ResetRefused
 from reconciler.ports.power import FenceError
 from reconciler.ports.store import CommitResult, Put, Transaction, Unavailable
 from tests.support.decide.build import KEYS, Scene
+from tests.support.decide.pair_scene import PairScene
 from tests.support.simulator.ports import SimLocalState
 
 
@@ -114,6 +115,7 @@ class Agent:
             rng=random.Random(1),
         )
         self.state.specs = Scene("n1").server("n1").snapshot().specs
+        self.state.snapshot = Scene().snapshot  # type: ignore[method-assign]
         self.hand = MachineActions(self.state, self.power)  # type: ignore[arg-type]
 
 
@@ -197,3 +199,19 @@ async def test_an_obstacle_is_told_once_and_a_clear_forgets() -> None:
     agent.state.remember_actions((PastAction("crash", "", 1.0), PastAction("crash", "", 3.0)))
     await agent.hand.obey(ForgetMachineActions(2.0))
     assert agent.state.machine_actions == (PastAction("crash", "", 3.0),)
+
+
+@pytest.mark.parametrize(("awake_at", "waits_s"), [(103.0, 3.0), (1000.0, 20.0)])
+async def test_a_server_of_a_pair_waits_for_the_spare_for_a_bounded_time(
+    awake_at: float, waits_s: float, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    agent = Agent("reset")
+    before, after = PairScene().leaves("n1"), PairScene().leaves("n1").holds("n2")
+
+    def snapshot() -> Snapshot:
+        return (before if agent.clock.time < awake_at else after).snapshot()
+
+    monkeypatch.setattr(agent.state, "snapshot", snapshot)
+    await agent.hand.take("reboot", "it broke")
+    assert agent.machine.told == ["reset"]
+    assert waits_s <= agent.clock.now() - 100.0 < waits_s + 1
