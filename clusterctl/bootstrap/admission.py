@@ -16,6 +16,7 @@ from typing import Any, Protocol
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from clusterctl.bootstrap import certificates, departed, etcd_member, renewal, tokens
+from clusterctl.bootstrap.pairing import Members, PairChange
 from clusterctl.host.facts import Facts, by_network
 from clusterctl.host.layout import BootstrapError
 from reconciler.adapters.etcd.admin import EtcdMember, MemberAway, NotCaughtUp, TooManyLearners
@@ -88,7 +89,7 @@ class ServerRecord(Record):
     addresses: tuple[str, ...]
 
 
-class Admin(etcd_member.Access, etcd_member.Membership, Protocol):
+class Admin(etcd_member.Access, etcd_member.Membership, Members, Protocol):
     """The methods of `EtcdAdmin` that the enrolment service uses."""
 
     async def members(self) -> tuple[EtcdMember, ...]: ...
@@ -130,6 +131,7 @@ class Enrolment:
         self._store = store
         self._admin = admin
         self._keys = Keys(facts.cluster)
+        self._pair = PairChange(store, admin, self._keys)
         self._one_at_a_time = asyncio.Lock()
         self.joining = asyncio.Event()
         self.replaced = asyncio.Event()  # behind the endpoints is another, restored store
@@ -370,8 +372,10 @@ class Enrolment:
                     f"{request.server} is a member of the store, but the member's data are gone "
                     "from this machine: clusterctl cluster token --replace"
                 )
-            await self._admin.remove(mine.member_id)
+            await self._remove_replaced(mine)
             mine = None
+        if (mine is None or mine.learner) and (wait := await self._pair.make_room(request.server)):
+            raise Busy(f"no server can join yet: {wait.text}; see `{wait.next_command}`")
         others = [each for each in members if url not in each.peer_urls]
         if mine is None and len(others) < STORE_MEMBER_LIMIT:
             try:
@@ -387,6 +391,12 @@ class Enrolment:
         await etcd_member.use_all_networks(self._admin, for_joiner=True)
         others = [each for each in await self._admin.members() if url not in each.peer_urls]
         return etcd_member.initial_cluster(others), endpoints
+
+    async def _remove_replaced(self, member: EtcdMember) -> None:
+        if (wait := await self._pair.release(member.name)) is not None:
+            raise Busy(f"{member.name} is not replaced yet: {wait.text}; see `{wait.next_command}`")
+        if any(each.member_id == member.member_id for each in await self._admin.members()):
+            await self._admin.remove(member.member_id)
 
     async def _who_is_away(self) -> str:
         """Explain why etcd cannot add a member now.
@@ -408,7 +418,7 @@ class Enrolment:
             try:
                 learners = [each for each in await self._admin.members() if each.learner]
                 for learner in learners:
-                    if learner.name:
+                    if learner.name and await self._pair.may_promote():
                         await self._admin.promote(learner.member_id)
                         log.info("store member %s was promoted to a voting member", learner.name)
                 await etcd_member.use_all_networks(self._admin)

@@ -130,7 +130,7 @@ async def _listen(
         await _first_of(
             enrolment.promote_learners(),
             StoreLead(store, Keys(facts.cluster)).run(),
-            PairSetup(store, admin, facts).run(),
+            PairSetup(store, admin, Keys(facts.cluster), facts.peer_port).run(),
             enrolment.replaced.wait(),
             _until_files_change(layout, opened, lambda: service.is_busy),
         )

@@ -91,7 +91,8 @@ class PairLoop:
                 self._tell(view, decision)
                 if decision.step is not None and await self._try(decision, decision.step):
                     continue
-                if view.memory is None and view.records is not None and decision.step is None:
+                is_idle = decision.step is None and decision.record is None
+                if view.memory is None and view.records is not None and is_idle:
                     await self._setup.wait()
                     continue
                 self._probes.follow(view)

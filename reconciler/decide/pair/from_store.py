@@ -26,7 +26,7 @@ def records_of(snapshot: Snapshot, keys: Keys) -> Records | None:
     if unreadable(snapshot, keys.spare, keys.vote(me)) is not None:
         return None
     if peer is None or snapshot.spare is None:
-        return Records()
+        return Records(own=snapshot.pair.get(me))
     going = {name: must_yield(snapshot, name) for name in (me, peer)}
     in_maintenance = pause_of(snapshot) or any(in_procedure(snapshot, name) for name in going)
     return Records(

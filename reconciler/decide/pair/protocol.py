@@ -53,7 +53,7 @@ def decide_pair(view: View) -> PairDecision:
         fork=view.fork.evidence if view.fork else "",
     )
     if (memory := view.memory) is None:
-        return PairDecision(step, standing)
+        return PairDecision(step, standing, record=None if step else _farewell(view))
     rules: tuple[Callable[[View, Memory], Step | None], ...] = (
         history.notice_fork,
         disarm,
@@ -198,6 +198,14 @@ def vouch(view: View, memory: Memory) -> Step | None:
 def may_vouch(view: View) -> bool:
     """Return False for a holder: its write could commit without the peer's member."""
     return view.holder is None and view.fork is None and history.is_compared(view)
+
+
+def _farewell(view: View) -> Vote | None:
+    """Return the record that confirms that this server has given up a former spare member."""
+    own = view.records.own if view.records else None
+    if own is None or not own.record.member:
+        return None
+    return Vote(server=view.me, boot_id=view.boot_id, member="")
 
 
 def _record(view: View, memory: Memory) -> Vote | None:

@@ -11,12 +11,17 @@ class Spare(Record):
     `wanted` is set by `cluster init` and `cluster pair`. The enrolment service fills in the other
     fields after it has added the member, and clears them after it has removed it. `member` is
     etcd's member id, and is valid only in the etcd cluster `store_id`.
+
+    `ending` is a former `member` that stays in etcd until both agents have given it up. `joining`
+    names a server for whose join the pair was ended.
     """
 
     wanted: bool = True
     member: str = ""
     store_id: str = ""
     servers: tuple[str, ...] = ()
+    ending: str = ""
+    joining: str = ""
 
     def partner(self, server: str, store_id: str) -> str | None:
         """Return the other server of the pair; None if `server` is in no pair in this store."""

@@ -36,9 +36,19 @@ class FakeAdmin:
     roles: dict[str, Sequence[Permission]] = field(default_factory=dict)
     users: dict[str, str] = field(default_factory=dict)
     learner_limit: int = 1
+    spare_member: EtcdMember | None = None
+    spares_added: int = 0
 
     async def members(self) -> tuple[EtcdMember, ...]:
         return tuple(self.known)
+
+    async def spare(self) -> EtcdMember | None:
+        return self.spare_member
+
+    async def add_spare(self, peer_url: str) -> None:
+        self.spares_added += 1
+        new = EtcdMember(0xA0 + self.spares_added, "", (peer_url,), (), False)
+        self.spare_member = self.spare_member or new
 
     async def add_learner(self, peer_url: str) -> EtcdMember:
         if sum(member.learner for member in self.known) >= self.learner_limit:
@@ -61,6 +71,8 @@ class FakeAdmin:
 
     async def remove(self, member_id: int) -> None:
         self.known = [each for each in self.known if each.member_id != member_id]
+        if self.spare_member is not None and self.spare_member.member_id == member_id:
+            self.spare_member = None
 
     async def set_role(self, role: str, permissions: Sequence[Permission]) -> None:
         self.roles[role] = permissions
