@@ -211,9 +211,18 @@ class EtcdSpare:
         if own.member_id == peer.member_id:
             return Histories.UNKNOWN
 
+        # The member that is behind must reach the other's revision too. If it was restored from a
+        # snapshot, its history is the same so far, but it may go on without the rest.
+        found = Histories.UNKNOWN
+        for revision in sorted({own.revision, peer.revision}):
+            if (found := await self._compare_at(sides, revision)) is not Histories.SAME:
+                break
+        return found
+
+    async def _compare_at(self, sides: Iterable[Sequence[str]], revision: int) -> Histories:
         # Every take writes under run/, and from then on the members number their revisions apart.
         async def records(wire: Wire, timeout_s: float) -> list[tuple[str, bytes, int]]:
-            run, revision = self._keys.run, min(own.revision, peer.revision)
+            run = self._keys.run
             page = await wire.own_copy(run.encode(), prefix_end(run), timeout_s, revision)
             return [(item.key, item.value, item.mod_revision) for item in page.items]
 
