@@ -72,6 +72,7 @@ from reconciler.loops.job_records import StoreJobRecords
 from reconciler.loops.links import LinkLoop
 from reconciler.loops.logs import LogsLoop
 from reconciler.loops.mirror_checkpoints import MirrorCheckpointLoop
+from reconciler.loops.mirror_gate import MirrorGateLoop
 from reconciler.loops.mirror_records import StoreMirrorRecords
 from reconciler.loops.pair import PairLoop, PairPorts
 from reconciler.loops.port_tests import PortTestLoop
@@ -171,6 +172,7 @@ class Agent:
         paths = SparePaths(config.pki_directory.parent, *directories)
         self.spare = EtcdSpare(config, paths, SpareProcess(paths), self.clock)
         self.pair = PairLoop(self.state, self._pair_ports(), self.loops.fences)
+        self.mirror_gate = MirrorGateLoop(self.state, self.host.mirrors)
         self.strays = StrayLoop(self.state, self._place, self._started, VERSION)
         self.pulse_setup = PulseSetup(
             config, self.state, self.peers, self.host, self.loops.group_of, self.loops.adopted
@@ -240,6 +242,7 @@ class Agent:
                 tasks.create_task(self.strays.run())
                 tasks.create_task(IncidentLoop(self.state).run())
                 tasks.create_task(self.pair.run())
+                tasks.create_task(self.mirror_gate.run())
                 tasks.create_task(self.loops.run())
 
     async def _take_part_in_procedures(self) -> None:

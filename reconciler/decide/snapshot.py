@@ -311,6 +311,10 @@ class PairStanding:
     compared: bool = True
     fork: str = ""
 
+    @property
+    def allows_copies(self) -> bool:
+        return self.compared and not self.fork
+
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:

@@ -13,6 +13,7 @@ from reconciler.decide.mirrors.eligibility import side_of
 from reconciler.decide.operations.mirror_requests import MIRROR_KINDS
 from reconciler.decide.records import Operation, OperationKind, OperationPhase
 from reconciler.decide.records.mirror_status import MirrorCheck, MirrorResult, MirrorStatus
+from reconciler.decide.servers.spare_vote import keeps_mirrors_apart
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.act import wait_for
 from reconciler.loops.idle_mirrors import IdleMirrors, ReadMirror, Seen
@@ -26,6 +27,8 @@ POLL_INTERVAL_S = 1.0
 WITHOUT_ANY_S = 5.0
 AS_OF_STEP_S = 5.0
 """Precision of the reported lag of an asynchronous mirror. Each change is a write to the store."""
+
+KEPT_APART = "it does not connect until both servers are known to have the same history"
 
 KIND = OperationKind
 
@@ -206,6 +209,8 @@ class MirrorReporter:
             named = stored.record.generation
             if not status.serving and named not in (status.generation, *status.pending):
                 fields["lacks_generation"] = named
+        if status.engine and not status.connected and keeps_mirrors_apart(snapshot):
+            fields["problem"] = KEPT_APART
         if seen.problem:
             fields["problem"] = seen.problem
         if seen.mirror is not None:

@@ -168,6 +168,18 @@ class Mirrors(Protocol):
         ...
 
 
+class MirrorKeys(Protocol):
+    """Methods of `Mirrors` that keep all of this server's mirrors from making new connections."""
+
+    def use_gate(self, is_closed: Callable[[], bool]) -> None:
+        """Give engines a key that no other server has, whenever `is_closed` returns True."""
+        ...
+
+    async def renew_keys(self) -> None:
+        """Apply the gate's present state to the engines that run. Raises `HostError`."""
+        ...
+
+
 @runtime_checkable
 class DiskBindings(Protocol):
     """Optional methods of `Mirrors` that track which disk each mirror's metadata belongs to."""

@@ -16,6 +16,7 @@ from typing import Any
 from reconciler.adapters.linux import drbd_requests
 from reconciler.adapters.linux.atomic_file import is_there
 from reconciler.adapters.linux.drbd_side import DrbdSide
+from reconciler.adapters.linux.mirror_gate import Gate
 from reconciler.drbd import comparison, rules
 from reconciler.drbd.comparison import Comparison
 from reconciler.drbd.resource_file import device_of
@@ -45,9 +46,10 @@ class LinuxDrbd:
     def __init__(self, run_directory: Path, cluster_key: Path | None, boot: str) -> None:
         self._root, self._cluster_key, self._boot = run_directory / "mirrors", cluster_key, boot
         self._locks: dict[str, asyncio.Lock] = {}
+        self.gate = Gate()
 
     def _side(self, name: str) -> DrbdSide:
-        return DrbdSide(name, self._root / name)
+        return DrbdSide(name, self._root / name, self.gate)
 
     def has(self, name: str) -> bool:
         """Return whether DRBD was configured for this mirror in this boot."""
@@ -78,6 +80,20 @@ class LinuxDrbd:
             # A takeover calls this too, and must not fail because of an old secret.
             if problem is not None and state.serves:
                 raise problem
+
+    async def renew_keys(self) -> None:
+        """Give each mirror its present secret. One that fails does not hold up the others."""
+        problem = None
+        for path in sorted(self._root.glob("*/drbd.json")):
+            side = self._side(path.parent.name)
+            try:
+                async with self._alone_with(side.name):
+                    if "plan" in side.notes() and (state := await side.state()) is not None:
+                        await side.renew_secret(side.plan(), self._cluster_key, state)
+            except HostError as error:
+                problem = error
+        if problem is not None:
+            raise problem
 
     async def adopt(self, plan: MirrorPlan, generation: str) -> None:
         """Start DRBD on existing data, as the source of the first copy."""

@@ -21,6 +21,7 @@ from typing import Any, TypeVar
 from reconciler.adapters.linux import blank, loop_device
 from reconciler.adapters.linux.atomic_file import is_there, read_json, write_json
 from reconciler.adapters.linux.command import failed, run
+from reconciler.adapters.linux.mirror_gate import Gate
 from reconciler.drbd import resource_file
 from reconciler.drbd.resource_file import Unfit, Wanted
 from reconciler.drbd.state import (
@@ -51,8 +52,8 @@ _SECRET = re.compile(r'(?<=shared-secret=)\w+|(?<=shared-secret ")\w+')
 class DrbdSide:
     """This server's side of one mirror. Every method that asks DRBD raises `HostError`."""
 
-    def __init__(self, name: str, directory: Path) -> None:
-        self.name, self.directory = name, directory
+    def __init__(self, name: str, directory: Path, gate: Gate | None = None) -> None:
+        self.name, self.directory, self._gate = name, directory, gate or Gate()
         self.alone, self.split = directory / "alone", directory / "split"
         self._notes = directory / "drbd.json"
         self._file = CONFIGURATION / f"clusterctl-{name}.res"
@@ -70,6 +71,12 @@ class DrbdSide:
         self.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         write_json(self._notes, {**self.notes(), **changes})
 
+    def plan(self) -> MirrorPlan:
+        """Return the plan with which DRBD was set up."""
+        fields = self.notes()["plan"]
+        ways = {name: tuple(fields[name]) for name in ("listen", "peers")}
+        return MirrorPlan(**{**fields, **ways})
+
     def forget(self) -> None:
         for path in (self._notes, self.alone, self.split, self._file):
             path.unlink(missing_ok=True)
@@ -80,6 +87,8 @@ class DrbdSide:
         After a split brain the primary retries periodically, because an operator may have discarded
         the other side's data in the meantime. The secondary does not retry until an operator acts.
         """
+        if self._gate.is_closed():
+            return False  # the attempt would only fail, and fill the kernel's log
         if not is_there(self.split):
             return not self.notes().get("isolated")
         if not serves or time.time() - self.split.stat().st_mtime < SPLIT_RETRY_S:
@@ -183,13 +192,14 @@ class DrbdSide:
         await self._up(plan, key, version, generation)
 
     async def renew_secret(self, plan: MirrorPlan, key: Path | None, state: State) -> None:
-        """Update the shared secret after a rotation of the cluster's key.
+        """Update the shared secret after a rotation of the cluster's key, or a change of the gate.
 
         DRBD compares secrets only when it connects, so this does not interrupt the replication.
         """
         try:
             old = self._file.read_text()
-            new = _SECRET.sub(_secret(key, plan), old)
+            secret = _secret(key, plan, self._gate.salt())
+            new = _SECRET.sub(secret, old)
             if new != old:
                 self.note(secret_pending=True)
                 replace_file(self._file, new)
@@ -202,7 +212,7 @@ class DrbdSide:
             if state.connection != "StandAlone" or await self._version() >= (9, 0):
                 # This command takes no options from the file. DRBD's tools accept a secret only as
                 # an argument, and `adjust` could attach a failed disk again.
-                await self.admin("--", f"--shared-secret={_secret(key, plan)}", "net-options")
+                await self.admin("--", f"--shared-secret={secret}", "net-options")
             self.note(secret_pending=False)
 
     async def begin(self, generation: str, key: Path | None) -> None:
@@ -212,9 +222,7 @@ class DrbdSide:
         """
         if not (await self.generations()).never_written:
             raise HostError(f"{self.name} already has data, so it is not initialised again")
-        fields = self.notes()["plan"]
-        ways = {name: tuple(fields[name]) for name in ("listen", "peers")}
-        plan, version = MirrorPlan(**{**fields, **ways}), await self._version()
+        plan, version = self.plan(), await self._version()
         self.note_begun(generation)
         await self.admin("down")
         await self._up(plan, key, version, generation)
@@ -230,7 +238,8 @@ class DrbdSide:
         with await asyncio.to_thread(_backing, plan.data, plan.size) as data:
             size = resource_file.metadata_bytes(plan.size)
             with await asyncio.to_thread(_backing, _metadata(plan), size) as meta:
-                self._write(self._wanted(plan, data.node, meta.node, _secret(key, plan), version))
+                secret = _secret(key, plan, self._gate.salt())
+                self._write(self._wanted(plan, data.node, meta.node, secret, version))
                 if await asyncio.to_thread(_is_blank, meta.node):
                     # Some formats, such as btrfs and RAID members, begin with zeros.
                     if found := await blank.signatures(meta.node):
@@ -398,7 +407,7 @@ def _metadata(plan: MirrorPlan) -> str:
     return plan.metadata if Path(plan.metadata).is_block_device() else f"{plan.metadata}.drbd"
 
 
-def _secret(key: Path | None, plan: MirrorPlan) -> str:
+def _secret(key: Path | None, plan: MirrorPlan, salt: str = "") -> str:
     """Return the secret that both ends of DRBD share.
 
     It is derived from the oldest valid cluster key, because both servers have that key during a key
@@ -408,7 +417,8 @@ def _secret(key: Path | None, plan: MirrorPlan) -> str:
         if key is None:
             raise OSError
         keys = json.loads(key.read_text())["keys"]
-        digest = hmac.new(str(keys[-1]).encode(), f"drbd\0{plan.name}".encode(), hashlib.sha256)
+        purpose = f"drbd\0{plan.name}{salt}".encode()
+        digest = hmac.new(str(keys[-1]).encode(), purpose, hashlib.sha256)
     except (OSError, ValueError, KeyError, IndexError):
         raise HostError("there is no cluster key to derive the mirror's key from") from None
     return digest.hexdigest()[:_SECRET_DIGITS]

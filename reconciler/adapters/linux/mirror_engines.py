@@ -1,7 +1,7 @@
 """Chooses the engine of each mirror (`ports.mirrors.Mirrors`): the built-in one, or DRBD."""
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +21,15 @@ class LinuxMirrorEngines:
         self._own = LinuxMirrors(run_directory, cluster_key, boot, pki)
         self._drbd = LinuxDrbd(run_directory, cluster_key, boot)
         self._checked: dict[str, MirrorPlan] = {}
+
+    def use_gate(self, is_closed: Callable[[], bool]) -> None:
+        self._own.gate.is_closed = self._drbd.gate.is_closed = is_closed
+
+    async def renew_keys(self) -> None:
+        try:
+            self._own.renew_keys()
+        finally:
+            await self._drbd.renew_keys()
 
     def _of(self, name: str) -> Mirrors:
         return self._drbd if self._drbd.has(name) else self._own

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from reconciler import children, json_lines
+from reconciler.adapters.linux.mirror_gate import Gate
 from reconciler.files import replace_file
 from reconciler.mirror.added_range import AddedRange
 from reconciler.mirror.header import Header
@@ -49,6 +50,7 @@ class LinuxMirrors:
     ) -> None:
         self._root, self._cluster_key, self._boot = run_directory / "mirrors", cluster_key, boot
         self._pki = pki
+        self.gate = Gate()
         self._children: list[subprocess.Popen[bytes]] = []
         self._starting: dict[str, asyncio.Lock] = {}
 
@@ -96,6 +98,14 @@ class LinuxMirrors:
             **fields,
         )
 
+    def renew_keys(self) -> None:
+        """Write the keys of all engines again. Raises `HostError`."""
+        try:
+            for path in self._root.glob("*/key"):
+                self._write_keys(path.parent.name)
+        except OSError as error:
+            raise HostError(f"a mirror's key cannot be written: {error.strerror}") from error
+
     def _write_keys(self, name: str) -> None:
         """Write all valid keys, newest first. Engines read the file at each handshake."""
         if self._cluster_key is None:
@@ -104,10 +114,8 @@ class LinuxMirrors:
             keys = json.loads(self._cluster_key.read_text())["keys"]
         except (OSError, ValueError, KeyError) as error:
             raise HostError(f"the cluster key cannot be read: {type(error).__name__}") from None
-        lines = [
-            hmac.new(str(key).encode(), f"mirror\0{name}".encode(), hashlib.sha256).hexdigest()
-            for key in keys
-        ]
+        purpose = f"mirror\0{name}{self.gate.salt()}".encode()
+        lines = [hmac.new(str(key).encode(), purpose, hashlib.sha256).hexdigest() for key in keys]
         path, text = self._root / name / "key", "\n".join(lines) + "\n"
         if _read(path) == text:
             return

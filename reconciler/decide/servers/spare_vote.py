@@ -26,6 +26,11 @@ def is_unchecked(snapshot: Snapshot) -> bool:
     return snapshot.pair_standing.unchecked and is_pair(snapshot)
 
 
+def keeps_mirrors_apart(snapshot: Snapshot) -> bool:
+    """Return whether this server's mirrors must not connect, because a copy could hide a fork."""
+    return not snapshot.pair_standing.allows_copies and is_pair(snapshot)
+
+
 def _partners_vote(snapshot: Snapshot, server: str) -> Vote | None:
     """Return the record of the server's partner, if it is from the partner's present boot."""
     other = partner(snapshot, server) or ""

@@ -100,7 +100,7 @@ async def test_a_side_that_lost_its_disk_is_over(world: World) -> None:
     world.move(replace(BOTH, disk="Diskless"))
     view = await world.engine.view("data")
     assert view is not None
-    assert "disk failed" in view.over
+    assert "DRBD device has failed" in view.over
 
 
 async def test_the_mark_goes_before_both_are_named(world: World) -> None:

@@ -59,3 +59,23 @@ async def test_an_error_does_not_show_the_secret(world: World) -> None:
     with pytest.raises(HostError) as caught:
         await world.side._run("sh", "-c", 'echo "$0"; echo "$0"; false', "--shared-secret=c0ffee")
     assert "c0ffee" not in f"{caught.value} {caught.value.output}"
+
+
+async def test_a_closed_gate_replaces_the_secret_and_stops_dialing(
+    world: World, tmp_path: Path
+) -> None:
+    shared, file = drbd_side._secret(tmp_path / "key", plan(tmp_path)), "clusterctl-data.res"
+    world.move(replace(FOLLOWS, connection="Connecting"))
+    world.engine.gate.is_closed = lambda: True
+    await world.engine.renew_keys()
+    assert world.kernel.told == ["net-options"]
+    assert shared not in (tmp_path / file).read_text() + " ".join(world.kernel.arguments)
+
+    world.move(replace(FOLLOWS, connection="StandAlone"))  # after a refused handshake
+    await world.engine.ensure(plan(tmp_path))
+    assert world.kernel.told == ["net-options"]
+
+    world.engine.gate.is_closed = lambda: False
+    await world.engine.ensure(plan(tmp_path))
+    assert world.kernel.told == ["net-options", "connect"]
+    assert shared in (tmp_path / file).read_text()
