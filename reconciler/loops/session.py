@@ -8,6 +8,7 @@ interruption.
 import asyncio
 from dataclasses import replace
 
+from reconciler.decide.fencing.drills import LEVEL_FEATURE
 from reconciler.decide.mirrors import tail
 from reconciler.decide.records import (
     OLDEST_SCHEMA,
@@ -104,6 +105,7 @@ class SessionLoop:
                 port_tests.FEATURE,
                 tail.FEATURE,
                 pair.FEATURE,
+                LEVEL_FEATURE,
                 *NEWER_FIELDS,
             ),
             vocabulary=state.vocabulary_id,

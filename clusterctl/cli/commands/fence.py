@@ -25,8 +25,9 @@ from clusterctl.client.objects import Ref
 from clusterctl.render.rows import drill_words, reason_of
 from clusterctl.text.style import Style
 from clusterctl.text.table import age, clean, table
-from clusterctl.views.cluster_state import read_cluster_state
+from clusterctl.views.cluster_state import read_cluster_state, read_run
 from clusterctl.views.server import ServerView
+from reconciler.decide.fencing.drills import LEVEL_FEATURE
 from reconciler.decide.pair.files import RequestKind
 from reconciler.decide.records import OperationKind
 
@@ -137,16 +138,36 @@ def confirm(cli: CliContext, server: str, said: str | None, options: OperationOp
 @click.option(
     "--yes-i-mean", "said", metavar="SERVER", help="Confirm by repeating the server's name."
 )
+@click.option(
+    "--level",
+    type=click.IntRange(min=0),
+    metavar="N",
+    help="Use only this fence level, counted from 0 (default: the first one that works).",
+)
 @functools.partial(operation_options, wait_s=DRILL_WAIT_S)
 @click.pass_obj
-def drill(cli: CliContext, server: str, said: str | None, options: OperationOptions) -> ExitCode:
+def drill(
+    cli: CliContext, server: str, said: str | None, level: int | None, options: OperationOptions
+) -> ExitCode:
     """Power SERVER off and on again, to verify that fencing works.
 
     SERVER must be drained, and stays drained. The other servers fence it as they would after a
     failure. They always power it on again, even if the fence fails or this command is interrupted.
+    Without the store, a pair uses only fence levels that have passed a drill.
     """
     name = _confirmed_name(server, said, f"This powers {server} off and on again.")
-    return operate(cli, OperationKind.FENCE_DRILL, Ref("Server", name), options)
+    if level is not None:
+        asyncio.run(_require_drills_by_level(cli))
+    return operate(cli, OperationKind.FENCE_DRILL, Ref("Server", name), options, level=level)
+
+
+async def _require_drills_by_level(cli: CliContext) -> None:
+    """Refuse beside an agent that would ignore the level. Any agent may become the coordinator."""
+    async with connected(cli) as connection:
+        sessions = (await read_run(connection)).sessions
+    if older := sorted(name for name, one in sessions.items() if LEVEL_FEATURE not in one.features):
+        text = f"refused: the agent on {', '.join(older)} is too old for --level; upgrade it first"
+        raise Failure(text, ExitCode.REFUSED, "clusterctl agent status")
 
 
 @command.command(cls=ClusterCommand)
@@ -207,9 +228,13 @@ def status(cli: CliContext, output: str) -> ExitCode:
         shown = [{"server": view.name, **view.to_json()["fencing"]} for view in views]
         click.echo(json.dumps(shown, indent=2))
         return ExitCode.DONE
-    rows = [row for view in views for row in _rows(view, cli.style, cli.clock.wall())]
+    rows = [
+        (*row, ",".join(map(str, view.drilled_levels)) or "-")
+        for view in views
+        for row in _rows(view, cli.style, cli.clock.wall())
+    ]
     headers = ("SERVER", "DEVICE", "TESTED BY", "RESULT", "LAST FENCE", "LAST DRILL")
-    for line in table(headers, rows):
+    for line in table((*headers, "DRILLED LEVELS"), rows):
         click.echo(cli.style.plain(line))
     return ExitCode.DONE
 

@@ -3,6 +3,7 @@
 Each online server tries each level once without delay. After that, retries use a backoff.
 """
 
+from reconciler.decide.records import DrillStep
 from reconciler.decide.servers.membership import (
     Standing,
     boots_of,
@@ -57,11 +58,19 @@ def failures(snapshot: Snapshot, victim: str) -> int:
     return 0 if back else failed
 
 
+def levels_to_try(snapshot: Snapshot, victim: str) -> range:
+    """Return the numbers of all fence levels, or only that of the level which is being drilled."""
+    server, stored = snapshot.specs.servers.get(victim), snapshot.drills.get(victim)
+    levels = range(len(server.spec.fencing.levels) if server and server.spec.fencing else 1)
+    if stored is None or not stored.record.is_running or stored.record.step is not DrillStep.OFF:
+        return levels
+    only = stored.record.only_level
+    return range(only, only + 1) if only is not None and only in levels else levels
+
+
 def _round(snapshot: Snapshot, victim: str) -> int:
     """Return the number of fence attempts in which every server tries every fence level once."""
-    server = snapshot.specs.servers.get(victim)
-    levels = len(server.spec.fencing.levels) if server and server.spec.fencing else 1
-    return levels * max(1, len(executors(snapshot, victim)))
+    return len(levels_to_try(snapshot, victim)) * max(1, len(executors(snapshot, victim)))
 
 
 def retry_at(snapshot: Snapshot, victim: str) -> float:

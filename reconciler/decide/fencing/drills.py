@@ -12,6 +12,9 @@ from reconciler.decide.servers.drain import cordon_of, groups_on, is_leaving
 from reconciler.decide.snapshot import Snapshot
 from specs.server import Server
 
+LEVEL_FEATURE = "drill-level"
+"""Agents with this feature honour `Operation.level`."""
+
 
 def drilled(snapshot: Snapshot, server: str) -> bool:
     """Return whether a fence drill of the server is running.

@@ -11,7 +11,13 @@ from enum import StrEnum
 from typing import Any
 
 from reconciler.decide.actions import AskMembers, Effect, PrepareFence, Reason, Write
-from reconciler.decide.fencing.attempts import executors, failures, is_tried, retry_at
+from reconciler.decide.fencing.attempts import (
+    executors,
+    failures,
+    is_tried,
+    levels_to_try,
+    retry_at,
+)
 from reconciler.decide.fencing.drills import drills_asked, to_switch_off
 from reconciler.decide.fencing.execution import abandoned, execution
 from reconciler.decide.fencing.identities import known
@@ -418,10 +424,10 @@ def _intent(snapshot: Snapshot, keys: Keys, victim: str) -> Write:
     failed = failures(snapshot, victim)
     choices = executors(snapshot, victim)
     fencing = snapshot.specs.servers[victim].spec.fencing
-    levels = len(fencing.levels) if fencing else 1
+    levels = levels_to_try(snapshot, victim)
     executor = choices[failed % len(choices)]
     session = snapshot.sessions.get(executor)
-    level = (failed // len(choices)) % levels
+    level = levels[(failed // len(choices)) % len(levels)]
     slot = snapshot.fence_slot
     why = _why(snapshot, victim)
     off_s = power_off_s(levels_in_force(snapshot.specs, victim)[level] if fencing else {})

@@ -4,7 +4,7 @@ Invariants: a server that is in use is never powered off; one drill runs at a ti
 may have gone off is powered on again, whether the drill passes or not.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from reconciler.decide.actions import Advice, Reason, Write
 from reconciler.decide.fencing.attempts import is_tried
@@ -80,10 +80,16 @@ class _Case:
 
 
 def _proven(drill: Drill, step: DrillStep, passed: bool) -> tuple[str, ...]:
-    """Return the devices that count as drilled after this drill. A failed power-off voids all."""
+    """Return the devices that count as drilled after this drill.
+
+    A failed power-off voids all that were tried.
+    """
     if passed:
         return tuple(dict.fromkeys((*drill.proven, drill.device)))
-    return () if step is DrillStep.OFF and drill.detail else drill.proven
+    if step is not DrillStep.OFF or not drill.detail:
+        return drill.proven
+    is_single = drill.only_level is not None
+    return tuple(one for one in drill.proven if is_single and one != drill.device)
 
 
 def drill_step(
@@ -140,6 +146,11 @@ def _begin(case: _Case) -> tuple[Write | None, list[Write]]:
         return finish(snapshot, keys, stored, False, problem), []
     if (reason := refusal(snapshot, server)) is not None:
         return finish(snapshot, keys, stored, False, reason), []
+    fencing, only = snapshot.specs.servers[server].spec.fencing, stored.record.level
+    levels = fencing.levels if fencing else ()
+    if only is not None and only not in range(len(levels)):
+        text = f"{server} has no fence level {only}; its last one is {len(levels) - 1}"
+        return finish(snapshot, keys, stored, False, Advice(text, "clusterctl fence status")), []
     if (found := obstacle(snapshot, server)) is not None:
         if found.passes and snapshot.now - stored.seen_at < ASK_S:
             return None, []
@@ -151,6 +162,8 @@ def _begin(case: _Case) -> tuple[Write | None, list[Write]]:
     drill = Drill(
         server=server,
         proven=kept,
+        only_level=only,
+        device="" if only is None else device_digest(levels[only]),
         uuid=uuid if kept else "",
         operation=stored.record.id,
         boot_id=session.record.boot_id,
@@ -167,7 +180,8 @@ def _switching_off(case: _Case, drill: Stored[Drill]) -> tuple[Write | None, lis
     fence = snapshot.fences.get(server)
     if fence is not None and is_tried(snapshot, server, drill.mod_revision):
         if not fence.record.proves_off and _is_here(snapshot, server):
-            return case.ended(drill, DrillStep.OFF, False, fence.record.detail)
+            failed = drill.record.model_copy(update={"detail": fence.record.detail})
+            return case.ended(replace(drill, record=failed), DrillStep.OFF, False, failed.detail)
         return None, _switch_on(case, drill, fence)
     if named_in_slot(snapshot, server):
         return None, []

@@ -155,7 +155,8 @@ class Drill(Record):
     the device reported, and the machine that was powered off.
 
     `device` is a digest of that level's spec, and `power_off_ms` is how long it took. `proven` has
-    the digests of all levels that have passed a drill on this machine.
+    the digests of all levels that have passed a drill on this machine. If `only_level` is set, no
+    other level is tried.
     """
 
     server: str
@@ -173,6 +174,7 @@ class Drill(Record):
     device: str = ""
     power_off_ms: float = 0.0
     proven: tuple[str, ...] = ()
+    only_level: int | None = None
 
     @property
     def is_running(self) -> bool:

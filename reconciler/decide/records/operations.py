@@ -67,6 +67,7 @@ class Operation(RequestedRecord):
     how: str = ""
     limit: int | None = None
     waits_since_wall: float = 0.0
+    level: int | None = None  # the only fence level that a drill uses
 
     @property
     def is_open(self) -> bool:

@@ -6,6 +6,8 @@ from typing import Any
 import pytest
 
 from reconciler.decide.actions import PowerOn
+from reconciler.decide.fencing.attempts import levels_to_try
+from reconciler.decide.fencing.drills import device_digest, drilled_levels
 from reconciler.decide.fencing.power_on import MAX_TRIES
 from reconciler.decide.operations.drill_requests import IDLE_S, RETURN_S
 from reconciler.decide.records import (
@@ -146,6 +148,36 @@ def test_a_device_that_fails_from_everywhere_ends_it_and_the_server_runs_on() ->
     scene.store(decision)
     assert (drill(scene).passed, drill(scene).step) == (False, DrillStep.OFF)
     assert intent(scene.decide()) is None
+
+
+def of_level(level: int) -> Scene:
+    """Both levels of n3 have passed a drill before."""
+    scene = drained(Scene().server("n3", levels=2))
+    fencing = scene.snapshot().specs.servers["n3"].spec.fencing
+    assert fencing is not None
+    proven = tuple(map(device_digest, fencing.levels))
+    scene.put(
+        "drills", "n3", Drill(server="n3", operation="", boot_id="", passed=True, proven=proven)
+    )
+    return scene.operation(OperationKind.FENCE_DRILL, "server/n3", "01", level=level)
+
+
+def test_a_drill_of_one_level_tries_no_other_and_voids_only_that() -> None:
+    scene = of_level(1)
+    scene.store(scene.decide())
+    for attempt in (1, 2):
+        found = intent(scene.decide())
+        assert found is not None
+        assert (found.level, found.attempt) == (1, attempt)
+        fenced(scene, outcome=FenceOutcome.FAILED, detail="no answer", attempt=attempt)
+    assert result(scene.decide()) == (FAILED, "switching off failed: no answer")
+    assert drilled_levels(scene.store(scene.decide()).snapshot(), "n3") == (0,)
+    assert levels_to_try(scene.snapshot(), "n3") == range(2)
+
+
+def test_a_level_that_does_not_exist_is_refused() -> None:
+    text = "n3 has no fence level 2; its last one is 1: clusterctl fence status"
+    assert result(of_level(2).decide()) == (FAILED, text)
 
 
 def test_a_server_that_went_off_without_a_proof_is_switched_on_again() -> None:
