@@ -136,13 +136,14 @@ CODES: dict[str, str] = {
         "a group accepts a proof of the old owner's stop that is unsafe or unavailable for the "
         "group"
     ),
+    "E0503": "a group of a pair accepts the proof `expired` or `none`",
     "W0001": "a file in a directory looks like a spec, but is not read",
     "W0003": "comments or annotations use a legacy code page",
     "W0303": "a server has no address in a network",
     "W0319": "a mirror was created with a different engine",
     "W0401": "timing settings are valid, but may cause false failure detections",
     "W0402": "a device name may change after a reboot",
-    "W0601": "the number of servers is even, or too small for a fault-tolerant quorum",
+    "W0601": "the number of servers is even or too small, and they are not a pair",
     "W0602": "a server cannot be fenced",
     "W0603": "a group has no resources",
     "W0604": "only one network carries heartbeats",

@@ -16,7 +16,7 @@ _SHARED_KINDS = ("cluster", "server", "servergroup")
 _SHARED_RECORDS = (
     *("coordinator", "fence_slot", "store_life", "sessions", "fences", "cordons", "holds"),
     *("drills", "challenges", "answers", "identities", "procedures", "server_status"),
-    *("listener_status", "sync_status"),
+    *("listener_status", "sync_status", "spare", "pair"),
 )
 _RECORDS_BY_NAME = {
     "group": ("groups", "releases", "verdicts", "returns", "group_status"),

@@ -13,10 +13,19 @@ from typing import Any, Self
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.forecast.model_store import ModelStore
+from clusterctl.forecast.pair import Take, next_take
 from clusterctl.forecast.scenario import FENCE, START, STOP, Faults, Subject
 from clusterctl.forecast.tables import LONG_AGO
 from clusterctl.forecast.wiring import Wiring
-from reconciler.decide.actions import Decision, ExecuteFence, LocalWant, Reason, ResetSelf, Want
+from reconciler.decide.actions import (
+    Advice,
+    Decision,
+    ExecuteFence,
+    LocalWant,
+    Reason,
+    ResetSelf,
+    Want,
+)
 from reconciler.decide.decide import decide
 from reconciler.decide.fencing.plan import SPARE_S
 from reconciler.decide.hearing import PathView, PeersView, PeerView
@@ -34,7 +43,14 @@ from reconciler.decide.records import (
 from reconciler.decide.records.links import Contact, LinkReport
 from reconciler.decide.servers import promises
 from reconciler.decide.servers.reach import loss_after_s
-from reconciler.decide.snapshot import LocalFence, LocalGroup, OwnSession, Snapshot, StoreMember
+from reconciler.decide.snapshot import (
+    LocalFence,
+    LocalGroup,
+    OwnSession,
+    PairStanding,
+    Snapshot,
+    StoreMember,
+)
 from reconciler.pulse.witnesses import unheard_at
 from specs.cluster import Timing
 
@@ -54,7 +70,9 @@ class Model:
     def __init__(self, subject: Subject) -> None:
         self.specs, self.history, self._wall = subject.specs, subject.history, subject.wall
         self.store, self.wiring = ModelStore(subject), Wiring.of(subject)
-        self.now = self.began = self._busy_at = 0.0
+        self.now = self.began = self._busy_at = self._quorum_at = 0.0
+        self.pair_waits: Advice | None = None  # why no server of a pair takes the spare vote
+        self._take_at: float | None = None
         self.story: list[tuple[float, str, Reason]] = []
         self.outages: dict[str, float] = {}
         self.unmeasured: set[tuple[str, str]] = set()
@@ -140,7 +158,7 @@ class Model:
             down = served - self.serving()
             cut_off = any(not self.wiring.reaches_store(server) for server in self._agents())
             quiet_s = longest_silence_s(timing) if down or cut_off else noticed_s
-            is_busy = self._due or self._fencing or wake_at <= self.now + STEP_S
+            is_busy = self._due or self._fencing or self._take_at or wake_at <= self.now + STEP_S
             if not is_busy and self.now - self._busy_at > quiet_s and self.now >= until:
                 return
             for group in down:
@@ -156,6 +174,7 @@ class Model:
         """Run each simulated agent's decision once, and return the time of the next step."""
         revision, timing = self.store.revision, self.specs.timing
         self._finish_what_is_due()
+        self._move_spare_vote()
         self._keep_sessions()
         links_at = self.began + loss_after_s(timing)
         if self.wiring.cuts and self.now >= links_at:
@@ -163,6 +182,7 @@ class Model:
         peers = self._hear()
         wake = [self.now + LOOK_AGAIN_S, self.began + timing.silence]
         wake.append(links_at if self.wiring.cuts else LONG_AGO)
+        wake.append(self._take_at or LONG_AGO)
         wake.append(self.began + 2 * timing.heartbeat_interval)
         for server in self._agents():
             snapshot = self._snapshot(server, peers[server])
@@ -192,6 +212,37 @@ class Model:
                     self._switch_off(intent.victim)
                 elif fencing and intent.attempt < len(fencing.levels) * len(self._agents()):
                     self._busy_at = self.now  # another server or level has yet to be tried
+
+    @property
+    def is_pair(self) -> bool:
+        spare = self.store.tables["spare"]
+        return spare is not None and bool(spare.record.member)
+
+    def _move_spare_vote(self) -> None:
+        """Let a server of a pair take the spare vote once that is due."""
+        if not self.is_pair:
+            return
+        if self.wiring.has_quorum:
+            self._quorum_at = self.now
+        peers = self._hear()
+        snapshots = {server: self._snapshot(server, peers[server]) for server in self._agents()}
+        found = next_take(snapshots, self.wiring, self.history)
+        self.pair_waits, self._take_at = found if isinstance(found, Advice) else None, None
+        if not isinstance(found, Take):
+            return
+        if self.now < self._quorum_at + found.after_s:
+            self._take_at = self._quorum_at + found.after_s
+            return
+        store, me = self.store, found.server
+        self.wiring, self._busy_at = replace(self.wiring, holder=me), self.now
+        for name, stored in store.area("pair").items():
+            vote = stored.record.model_copy(update={"awake": name == me, "armed": name == me})
+            store.put(store.keys.vote(name), vote, self.now)
+        if (fence := found.fence) is not None:
+            self._takes(FENCE, fence.server)  # notes if it was never measured
+            self._switch_off(fence.server)
+            store.put(store.keys.fence(fence.server), fence, self.now)
+            self.story.append((self.now, me, Reason.of("fence_confirmed", server=fence.server)))
 
     def _switch_off(self, server: str) -> None:
         self.wiring = self.wiring.with_faults(Faults(killed=frozenset({server})))
@@ -300,8 +351,13 @@ class Model:
             handed_over={n: one.record.epoch for n, one in self._known[me]["mirrors"].items()},
             local_fences=self._fenced,
             hardware_watchdog=self._hardware[me],
+            pair_standing=PairStanding(keeps=self._keeps(me)),
             **self._known[me],
         )
+
+    def _keeps(self, me: str) -> bool:
+        vote = self.store.area("pair").get(me) if self.is_pair else None
+        return vote is not None and (vote.record.armed or self.wiring.holder == me)
 
     def _carry_out(self, snapshot: Snapshot, decision: Decision) -> None:
         me, store = snapshot.me, self.store

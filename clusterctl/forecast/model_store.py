@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
+from clusterctl.forecast.pair import as_protected_pair
 from clusterctl.forecast.scenario import Subject
 from clusterctl.forecast.tables import LONG_AGO, snapshot_tables
 from clusterctl.views.stored import StoredRecords
@@ -24,7 +25,9 @@ class ModelStore:
     """
 
     def __init__(self, subject: Subject) -> None:
-        records = subject.records or _just_installed(subject.specs)
+        records = subject.records or as_protected_pair(
+            subject.specs, _just_installed(subject.specs)
+        )
         self.keys, self.revision = Keys(subject.specs.cluster.metadata.name), 1
         self.tables: Mapping[str, Any] = snapshot_tables(records) | {
             "store_life": records.store_life and Stored(records.store_life, 1, LONG_AGO),

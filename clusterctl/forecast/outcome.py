@@ -149,7 +149,7 @@ def simulate(subject: Subject, faults: Faults) -> Outcome:
         story=story_of(events, after.began),
         has_quorum=after.wiring.has_quorum,
         weak_points=dict(_weak_points(after)),
-        notes=[*_effects_of_files(now, before), *_notes(after, faults)],
+        notes=[*_effects_of_files(now, before), *_notes(after, faults), *_of_pair(subject, after)],
     )
 
 
@@ -189,6 +189,9 @@ def _groups(before: Model, after: Model) -> Iterator[GroupOutcome]:
 
 
 def _why_not(model: Model, group: str, servers: Sequence[str]) -> tuple[str, str]:
+    waits = model.pair_waits
+    if servers and group in model.suspended and waits:
+        return f"writes to the mirror wait: {waits.text}", waits.next_command
     if servers and group in model.suspended:
         return "writes wait, because the mirror has lost both its peer and the store", ""
     if servers:
@@ -196,6 +199,8 @@ def _why_not(model: Model, group: str, servers: Sequence[str]) -> tuple[str, str
             f"clients cannot reach {', '.join(model.wiring.cut_addresses(servers[0], group))}",
             "",
         )
+    if waits:
+        return waits.text, waits.next_command
     if not model.wiring.has_quorum:
         return model.stop_causes.get(group, "no group may start without the store"), ""
     for stored in model.store.area("pauses").values():
@@ -245,6 +250,11 @@ def _effects_of_files(now: Model, applied: Model) -> Iterator[str]:
         if ran[group] != runs.get(group):
             then = f"starts on {runs[group][0]}" if group in runs else "starts nowhere"
             yield f"with these files, {group} first stops on {ran[group][0]} and {then}"
+
+
+def _of_pair(subject: Subject, model: Model) -> Iterator[str]:
+    if model.is_pair and subject.records is None:
+        yield "the two servers are assumed to be a pair whose fence levels have all passed a drill"
 
 
 def _notes(model: Model, faults: Faults) -> Iterator[str]:

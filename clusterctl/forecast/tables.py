@@ -13,8 +13,12 @@ _LEFT_OUT = ("operations", "preparations", "challenges", "answers", "inquiries")
 
 def snapshot_tables(records: StoredRecords) -> dict[str, Any]:
     """Return arguments for `Snapshot`, as if every record had been written long ago."""
+    spare, life = records.spare, records.store_life
+    if spare is not None and (life is None or life.store_id == spare.store_id):
+        spare = spare.model_copy(update={"store_id": ""})  # a forecast's store has no id
     tables: dict[str, Any] = {
         "coordinator": records.coordinator and Stored(records.coordinator, 1, LONG_AGO),
+        "spare": spare and Stored(spare, 1, LONG_AGO),
         "group_status": records.group_status,
         "monitor_status": records.monitor_status,
         "mirror_status": records.mirror_status,

@@ -9,6 +9,7 @@ from urllib.parse import urlsplit
 from clusterctl.forecast.scenario import Faults, Subject, addresses_of, network_of
 from clusterctl.views.liveness import HEARD
 from clusterctl.views.server import server_view
+from clusterctl.views.votes import spare_holder
 from reconciler.decide.records import FenceIntent
 from reconciler.decide.snapshot import Specs
 from specs.server import fence_devices
@@ -33,6 +34,7 @@ class Wiring:
     lost: frozenset[tuple[str, str, str]] = frozenset()
     failed_tests: Mapping[tuple[str, str, int], str] = field(default_factory=dict)
     store_addresses: Mapping[str, tuple[str, ...]] | None = None
+    holder: str | None = None  # the server of a pair on which the spare votes
 
     @classmethod
     def of(cls, subject: Subject) -> Self:
@@ -55,6 +57,7 @@ class Wiring:
                 for name, facts in subject.records.server_facts.items()
                 if facts.store_member is not None
             },
+            holder=spare_holder(subject.records),
             failed_tests={
                 (seen.by, one.name, seen.test.level): seen.test.detail
                 for one in views
@@ -90,12 +93,13 @@ class Wiring:
     def voters(self) -> frozenset[str]:
         """Return the largest set of running etcd members that can reach a common leader."""
         running = [name for name, runs in self.members.items() if runs and name not in self.off]
-        followers = ({m for m in running if self._reaches_member(m, leader)} for leader in running)
+        leaders = [self.holder] if self.holder and self.holder in running else running
+        followers = ({m for m in running if self._reaches_member(m, leader)} for leader in leaders)
         return frozenset(max(followers, key=len, default=()))
 
     @property
     def has_quorum(self) -> bool:
-        return len(self.voters) * 2 > len(self.members)
+        return self.holder in self.voters or len(self.voters) * 2 > len(self.members)
 
     def reaches_store(self, server: str) -> bool:
         is_linked = any(self._reaches_member(server, member) for member in self.voters)

@@ -144,6 +144,7 @@ _BY_PAGE = {
             "Remove that proof from the group's `proofs`, or meet the condition that the message "
             "names."
         ),
+        "E0503": "Remove that proof from the group's `proofs`, or add a witness first.",
         "W0602": "Add a fence device under `spec.fencing` of the Server.",
         "W0605": "Meet the condition that the message names, or give those servers a fence device.",
         "W0607": "Remove `none` from the group's `proofs`, unless running twice is harmless.",
@@ -152,7 +153,10 @@ _BY_PAGE = {
         "W0617": "Add a fence level that controls the server's power, such as `ipmi` or `redfish`.",
     },
     "operating/servers.md": {
-        "W0601": "Use an odd number of servers, at least three. A witness counts as one.",
+        "W0601": (
+            "Use a pair of servers with fence devices, or an odd number of at least three. A "
+            "witness counts as one."
+        ),
     },
     "guides/workloads.md": {
         "W0615": "Retype the character in plain ASCII, unless the program really expects it.",

@@ -15,6 +15,7 @@ from clusterctl.views.maintenance import (
     paused_mark,
 )
 from clusterctl.views.notices import listener_status, notifier_status
+from clusterctl.views.votes import vote_json
 from reconciler.decide.records import Drill
 
 Row = tuple[str, ...]
@@ -66,6 +67,8 @@ def document(cluster: ClusterState, ref: Ref) -> dict[str, Any]:
     status = _STATUS[ref.kind](cluster, ref.name)
     if (pause := pause_for(cluster.records, _pause_target(cluster, ref))) is not None:
         status["pause"] = pause_json(pause)
+    if ref.kind == "Server" and (vote := vote_json(ref.name, cluster.records)):
+        status["spareVote"] = vote
     if ref.kind == "Resource" and (job := cluster.records.jobs.get(ref.name)) is not None:
         status["job"] = job_json(job, cluster.records)
     return {**cluster.spec_json(ref), "status": status}
@@ -90,6 +93,7 @@ def _cluster_status(cluster: ClusterState, _name: str) -> dict[str, Any]:
         "coordinator": records.coordinator.server if records.coordinator else None,
         "servers": {ref.name: cluster.server(ref.name).state for ref in cluster.refs("Server")},
         "unreadable": list(records.unreadable),
+        **({"pair": cluster.pair.to_json()} if cluster.pair else {}),
     }
 
 

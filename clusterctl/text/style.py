@@ -22,10 +22,10 @@ class Tone(Enum):
 
 
 _TONES = {
-    Tone.OK: ("online", "active", "done", "ok", "healthy"),
+    Tone.OK: ("online", "active", "done", "ok", "healthy", "protected"),
     Tone.CHANGING: ("starting", "stopping", "recovering", "pending", "running"),
-    Tone.WARNING: ("suspect", "partial", "warning", "degraded"),
-    Tone.FAILED: ("failed", "blocked", "fenced", "lost", "critical", "faulty", "parked"),
+    Tone.WARNING: ("suspect", "partial", "warning", "degraded", "armed", "unprotected"),
+    Tone.FAILED: ("failed", "blocked", "fenced", "lost", "critical", "faulty", "parked", "forked"),
     Tone.STOPPED: ("offline", "inactive"),
 }
 _TONE_OF = {word: tone for tone, words in _TONES.items() for word in words}

@@ -5,23 +5,29 @@ Specs are parsed only if a command needs their fields; names come from the manif
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Iterable
-from dataclasses import dataclass
-from functools import cached_property
+from dataclasses import dataclass, replace
+from functools import cache, cached_property
 from typing import TYPE_CHECKING, Any
 
-from clusterctl.client.connection import Connection
+from clusterctl.client.connection import Connection, discover_types
 from clusterctl.client.objects import Ref
 from clusterctl.client.watches import close, tell_silence
 from clusterctl.views.group import GroupView, group_view
 from clusterctl.views.monitor import MonitorView, monitor_view
 from clusterctl.views.server import ServerView, server_view
 from clusterctl.views.stored import StoredRecords, read_records
+from clusterctl.views.votes import has_spare
+from reconciler.decide.actions import Advice
 from reconciler.ports.store import Listing
+from specs.errors import SpecError
 
 if TYPE_CHECKING:
+    from clusterctl.views.pair import Protection
     from reconciler.repository import HeadInfo, StoredSet
     from specs.loading.load import TypeCatalogue
     from specs.spec_set import SpecSet
+
+_installed_types = cache(discover_types)
 
 
 @dataclass(frozen=True)
@@ -59,6 +65,24 @@ class ClusterState:
             if f"Group/{record.follows}" in self.stored.objects
         }
 
+    @cached_property
+    def pair(self) -> "Protection | None":
+        """Return how far a cluster of two servers is protected. Only then are specs parsed."""
+        is_paired = has_spare(self.records)
+        if not is_paired and len(self.refs("Server")) != 2:
+            return None
+        from clusterctl.views.pair import PairState, Protection, protection
+
+        kinds = ("Server",) if is_paired else ("Server", "Group")
+        specs = self.specs
+        if specs is None or not specs.servers or not (is_paired or specs.groups):
+            try:
+                specs = parse_kinds(self.stored, kinds, _installed_types())
+            except SpecError:
+                text = "this installation cannot read the specs, so the pair was not checked"
+                return Protection(PairState.UNPROTECTED, Advice(text, "clusterctl version --all"))
+        return protection(specs, self.records)
+
     def exists(self, ref: Ref) -> bool:
         return ref in self.refs(ref.kind)
 
@@ -82,7 +106,13 @@ class ClusterState:
         if self.specs is not None and name in self.specs.servers:
             fencing = self.specs.servers[name].spec.fencing
             levels = tuple(str(level.get("type")) for level in fencing.levels) if fencing else ()
-        return server_view(name, self.records, now_wall=self.wall, fencing_levels=levels)
+        view = server_view(name, self.records, now_wall=self.wall, fencing_levels=levels)
+        if self.specs is None or view.last_drill is None:
+            return view
+        from reconciler.decide.fencing.drills import levels_proven  # slow to import
+
+        spec, identity = self.specs.servers.get(name), self.records.identities.get(name)
+        return replace(view, drilled_levels=levels_proven(spec, view.last_drill, identity))
 
     def spec_json(self, ref: Ref) -> dict[str, Any]:
         """Return apiVersion, kind, metadata and spec, with defaults filled in."""

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence, Set
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from enum import IntEnum
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from clusterctl.views.cluster_state import ClusterState
 from clusterctl.views.cordon import cordon_words, undrain
@@ -23,8 +23,12 @@ from clusterctl.views.server import ServerView, server_view
 from clusterctl.views.stored import StoredRecords
 from clusterctl.views.strays import stray_notes
 from clusterctl.views.sync import sync_warnings
+from clusterctl.views.votes import count_votes
 from reconciler.decide.records import MonitorState, OperationPhase, Phase
 from reconciler.ports.store import MemberHealth, way_out
+
+if TYPE_CHECKING:
+    from clusterctl.views.pair import Protection
 
 
 class Severity(IntEnum):
@@ -79,6 +83,7 @@ class Health:
     revision: int
     records: StoredRecords = field(default_factory=StoredRecords)
     incidents: Sequence[Incident] = ()
+    pair: "Protection | None" = None
 
     @property
     def severity(self) -> Severity:
@@ -127,6 +132,7 @@ class Health:
                     for member in self.members
                 ],
             },
+            **({"pair": self.pair.to_json()} if self.pair else {}),
             "servers": [{"name": view.name, **view.to_json()} for view in self.servers],
             "groups": [{"name": view.name, **view.to_json()} for view in self.groups],
             "jobs": [job_json(job, self.records) for _, job in sorted(self.records.jobs.items())],
@@ -149,6 +155,7 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
     unsynced = {(view.owner, one.reason) for view in groups for one in _unsynchronised(view)}
     found = [
         *_of_cluster(cluster, members),
+        *_of_pair(cluster),
         *(item for view in groups for item in _of_group(view, view.name in in_specs, records)),
         *(item for view in servers for item in _of_server(view, away, is_on=view.name in on)),
         *(item for view in servers for item in _of_refused_specs(view, records)),
@@ -178,6 +185,7 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
         revision=cluster.revision,
         records=records,
         incidents=recent_incidents(records, cluster.wall),
+        pair=cluster.pair,
     )
 
 
@@ -201,7 +209,7 @@ def _of_cluster(cluster: ClusterState, members: Sequence[MemberHealth]) -> list[
     found = []
     away = [member.server for member in members if not member.reachable]
     if away:
-        left = len(members) - len(away) - (len(members) // 2 + 1)
+        left = count_votes(members, cluster.records).margin
         text = f"no answer from store member {', '.join(away)}"
         if left >= 0:
             survives = f"; failures that the quorum can still survive: {left}"
@@ -222,6 +230,17 @@ def _of_cluster(cluster: ClusterState, members: Sequence[MemberHealth]) -> list[
         for key in cluster.records.unreadable
     ]
     return found
+
+
+def _of_pair(cluster: ClusterState) -> list[Attention]:
+    """Return the step that a pair lacks. Two servers that are not meant as one raise no alarm."""
+    pair, spare = cluster.pair, cluster.records.spare
+    if pair is None or pair.missing is None or spare is None or not (spare.wanted or spare.member):
+        return []
+    if pair.state == "forked":
+        return [Attention(Severity.CRITICAL, "pair", pair.missing.text, pair.missing.next_command)]
+    text = f"would not survive the loss of a server: {pair.missing.text}"
+    return [Attention(Severity.WARNING, "pair", text, pair.missing.next_command)]
 
 
 def _blocking(server: ServerView, groups: Sequence[Attention]) -> Attention:

@@ -9,9 +9,8 @@ from reconciler.decide.actions import Advice
 from reconciler.decide.fencing.drills import levels_proven
 from reconciler.decide.pair.shot import fork_advice
 from reconciler.decide.records.pair import FEATURE, Vote
+from specs.rules.proof_rules import groups_without_proof
 from specs.spec_set import SpecSet
-
-TIME_PROOFS = ("expired", "none")
 
 
 class PairState(StrEnum):
@@ -34,6 +33,10 @@ class Protection:
     state: PairState
     missing: Advice | None = None
 
+    def to_json(self) -> dict[str, str]:
+        missing = self.missing or Advice("", "")
+        return {"state": self.state.value, "reason": missing.text, "next": missing.next_command}
+
 
 def protection(specs: SpecSet, records: StoredRecords) -> Protection | None:
     """Return how far the cluster is protected as a pair; None unless it has two servers."""
@@ -50,7 +53,8 @@ def protection(specs: SpecSet, records: StoredRecords) -> Protection | None:
         if (vote := votes.get(name)) is not None and vote.fork:
             peer = spare.partner(name, spare.store_id) or ""
             return Protection(PairState.FORKED, fork_advice(vote.fork, peer))
-    for name in spare.servers:
+    # A server that is away is the reason why the other one has the vote.
+    for name in sorted(spare.servers, key=lambda server: server in records.sessions):
         if (missing := _why_unarmed(name, votes.get(name), records)) is not None:
             return Protection(PairState.UNPROTECTED, missing)
     for name in spare.servers:
@@ -75,12 +79,6 @@ def _why_unarmed(name: str, vote: Vote | None, records: StoredRecords) -> Advice
     if not vote.spare_ready:
         return Advice(f"{name} is filling its copy of the spare member", look)
     return None
-
-
-def groups_without_proof(specs: SpecSet) -> list[str]:
-    """Return the groups that accept a takeover on a timeout, which a pair cannot offer."""
-    groups = sorted(specs.groups.items())
-    return [name for name, group in groups if set(group.spec.proofs) & set(TIME_PROOFS)]
 
 
 def why_no_spare(specs: SpecSet, records: StoredRecords, voters: Collection[str]) -> Advice | None:

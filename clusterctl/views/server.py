@@ -70,6 +70,7 @@ class ServerView:
     last_drill: Drill | None = None
     fence_in_progress: str = ""
     fencing_levels: tuple[str, ...] = ()
+    drilled_levels: tuple[int, ...] = ()
     reported_wall: float = 0.0
     hold: Hold | None = None
     watchdog_s: float = 0.0
@@ -120,6 +121,7 @@ class ServerView:
             ],
             "fencing": {
                 "levels": list(self.fencing_levels),
+                "drilledLevels": list(self.drilled_levels),
                 "ok": self.fencing_ok,
                 "tests": [test.to_json() for test in self.tests],
                 "inProgress": self.fence_in_progress,

@@ -12,6 +12,7 @@ from prometheus_client import Metric, generate_latest
 
 from clusterctl.views.cluster_state import ClusterState
 from clusterctl.views.health import Health, cluster_health
+from clusterctl.views.pair import PairState
 from reconciler.decide.records import MonitorState, Phase, Wanted
 from reconciler.events import CATALOGUE, Severity, severity_of
 from reconciler.ports.store import QUOTA_BYTES, MemberHealth
@@ -34,6 +35,7 @@ METRICS: Mapping[str, tuple[str, str]] = {
     "store_used_bytes": ("member", "Bytes in use in the etcd member's database file."),
     "store_quota_bytes": ("member", "Database size at which the etcd member refuses writes."),
     "status": ("", "Overall cluster health: 0 ok, 1 degraded, 2 critical."),
+    "pair_state": ("state", "Two servers only: 1 for the pair's current state, 0 for the others."),
     "spec_revision": ("", "The current revision number of the specs."),
     "server_online": ("server", "1 if the server is online."),
     "server_drained": ("server", "1 if the server is drained."),
@@ -125,6 +127,9 @@ def _of_agent(me: str, gauges: Gauges) -> Iterator[Sample]:
 def _of_cluster(state: ClusterState, health: Health) -> Iterator[Sample]:
     yield "status", (), health.severity
     yield "spec_revision", (), state.revision
+    if health.pair is not None:
+        for one in PairState:
+            yield "pair_state", (one.value,), health.pair.state is one
     for server in health.servers:
         yield "server_online", (server.name,), server.state == "online"
         yield "server_drained", (server.name,), server.name in state.records.cordons

@@ -15,7 +15,7 @@ from specs.rules.hybrid_rules import check_hybrid_disks
 from specs.rules.migration_rules import check_migrations
 from specs.rules.mirror_rules import check_mirrors
 from specs.rules.monitor_rules import check_monitors
-from specs.rules.proof_rules import advice_without_bmc, check_proofs
+from specs.rules.proof_rules import advice_without_bmc, check_proofs, why_no_pair
 from specs.rules.reference_rules import check_cycles, check_eligible, check_references
 from specs.rules.relation_rules import check_relations
 from specs.rules.size_rules import check_size
@@ -95,17 +95,19 @@ def _cluster(specs: SpecSet) -> Iterator[SpecProblem]:
             "dead; add a second one"
         )
         yield item.problem(("spec", "networks"), message, "W0604", at="key")
-    if message := _quorum(len(specs.servers)):
+    if message := _quorum(specs):
         yield item.problem(("metadata", "name"), message, "W0601")
 
 
-def _quorum(servers: int) -> str:
+def _quorum(specs: SpecSet) -> str:
+    servers = len(specs.servers)
     if servers == 1:
         return "the cluster has one server: no other server can take over its groups"
     if servers == 2:
-        return (
-            "the cluster has two servers: neither has a majority without the other, so no "
-            "failover happens; add a third voting server on any small machine"
+        why = why_no_pair(specs)
+        return why and (
+            f"two servers fail over only as a pair, but {why}; change that, or add a third voting "
+            "server on any small machine"
         )
     if servers <= MOST_VOTERS and servers % 2 == 0 and servers:
         return f"{servers} servers survive no more failures than {servers - 1}; use an odd number"

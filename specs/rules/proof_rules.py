@@ -13,6 +13,8 @@ from specs.spec_set import LoadedObject, ObjectRef, SpecSet
 WATCHDOG = "watchdog: {timeout: 1s}"
 BY_TIME = "proofs: [released, fenced, confirmed, expired]"
 PAUSABLE = "a virtual machine's watchdog cannot prove that a group without a disk has stopped"
+TWO_SERVERS = "with two servers, no watchdog can replace a fence device; add one, or a witness"
+TIME_PROOFS = ("expired", "none")
 _MAX_STEPS = 3
 
 
@@ -73,6 +75,8 @@ def advice_without_bmc(
     is known to stop when the machine stops. `virtual` is True if the server is known to be a
     virtual machine.
     """
+    if len(specs.servers) == 2:
+        return TWO_SERVERS
     cluster, missing = specs.cluster.spec if specs.cluster else None, {}
     for name, group in sorted(specs.groups.items()):
         if server not in specs.eligible_servers(name) or "none" in group.spec.proofs:
@@ -94,6 +98,21 @@ def advice_without_bmc(
             missing[f"group/{name}"] = BY_TIME
     steps = [f"add {text} to {where}" for where, text in missing.items()]
     return "; ".join(steps[:_MAX_STEPS])
+
+
+def groups_without_proof(specs: SpecSet) -> list[str]:
+    """Return the groups that accept a takeover on a timeout, which a pair cannot offer."""
+    groups = sorted(specs.groups.items())
+    return [name for name, group in groups if set(group.spec.proofs) & set(TIME_PROOFS)]
+
+
+def why_no_pair(specs: SpecSet) -> str:
+    """Explain what in the specs keeps two servers from being a pair; "" if nothing does."""
+    if bare := [name for name, one in sorted(specs.servers.items()) if one.spec.fencing is None]:
+        return f"{bare[0]} has no fence device"
+    if groups := groups_without_proof(specs):
+        return f"group {groups[0]} accepts the proof `expired` or `none`"
+    return ""
 
 
 def unguarded(resources: Iterable[Resource]) -> list[str]:

@@ -149,7 +149,7 @@ def test_there_is_exactly_one_cluster() -> None:
 
 @pytest.mark.parametrize(
     ("servers", "message"),
-    [(1, "one server"), (2, "add a third voting server"), (4, "no more failures than 3")],
+    [(1, "one server"), (4, "no more failures than 3")],
 )
 def test_a_weak_quorum_is_a_warning(servers: int, message: str) -> None:
     group = GROUP.replace("n1, n2, n3", "n1")
@@ -157,6 +157,15 @@ def test_a_weak_quorum_is_a_warning(servers: int, message: str) -> None:
     problem = only(checked(*documents))
     assert (problem.code, problem.severity) == ("W0601", Severity.WARNING)
     assert message in problem.message
+
+
+def test_two_servers_are_warned_of_only_if_they_cannot_be_a_pair() -> None:
+    group = GROUP.replace("n1, n2, n3", "n1")
+    assert not checked(CLUSTER, server(1), server(2), group, ADDRESS, PROGRAM)
+    bare = server(2).split("  fencing:")[0] + "  watchdog: {timeout: 1s}\n"
+    found = {p.code: p.message for p in checked(CLUSTER, server(1), bare, group, ADDRESS, PROGRAM)}
+    assert "only as a pair, but n2 has no fence device" in found["W0601"]
+    assert "no watchdog can replace a fence device" in found["W0602"]
 
 
 def test_a_server_without_fencing_is_a_warning() -> None:

@@ -22,6 +22,7 @@ from clusterctl.views.liveness import HEARD
 from clusterctl.views.maintenance import (
     paused_mark,
 )
+from clusterctl.views.votes import count_votes, spare_holder
 from reconciler.ports.store import NoLeader
 
 _CHECK = {
@@ -77,7 +78,7 @@ async def _read(cli: CliContext) -> tuple[str, ClusterState, Health]:
         cluster, members = await asyncio.gather(
             read_cluster_state(connection), connection.store.members()
         )
-        if 2 * sum(member.reachable for member in members) <= len(members):
+        if count_votes(members, cluster.records).margin < 0:
             # A majority has just answered the read, so the members are slow, not down.
             members = await connection.store.members(timeout_s=SLOW_MEMBERS_S)
     return connection.settings.cluster, cluster, cluster_health(cluster, members)
@@ -149,6 +150,7 @@ def _headline(name: str, found: Health, style: Style) -> str:
             style.mark(word, word.upper()) + paused_mark(found.records, "cluster"),
             f"{online}/{len(found.servers)} servers",
             f"store {answer}/{len(found.members)}",
+            *([f"pair {style.mark(found.pair.state)}"] if found.pair else []),
             f"specs r{found.revision}",
             f"coordinator {found.coordinator or 'none'}",
         )
@@ -162,6 +164,9 @@ def _attention(found: Health, style: Style) -> list[str]:
         lines.append("  " + style.mark(state, f"{item.subject}: {clean(item.text)}"))
         if item.next_command:
             lines.append(f"      next: {clean(item.next_command)}")
+    is_told = any(item.subject == "pair" for item in found.attention)
+    if found.pair and (missing := found.pair.missing) and not is_told:
+        lines += [f"  {missing.text}", f"      next: {missing.next_command}"]
     return lines
 
 
@@ -181,6 +186,7 @@ def _servers(cluster: ClusterState, found: Health, style: Style) -> list[str]:
     for view in found.servers:
         member = members.get(view.name)
         role = "-" if member is None else "leader" if member.is_leader else "voter"
+        role += "+spare" if view.name == spare_holder(cluster.records) else ""
         rows.append(
             (
                 view.name,

@@ -15,7 +15,7 @@ from clusterctl.client.objects import Ref, find_ref, parse_ref
 from clusterctl.render.rows import NEEDS, document
 from clusterctl.text.table import clean
 from clusterctl.views.cluster_state import ClusterState, follow
-from clusterctl.views.pair import PairState, protection
+from clusterctl.views.pair import PairState
 from reconciler.decide.records import Phase
 
 _STATES = {
@@ -159,8 +159,7 @@ def _state(cluster: ClusterState, ref: Ref) -> tuple[str, str]:
     """
     if not cluster.exists(ref):
         return "deleted", ""
-    is_cluster = ref.kind == "Cluster"
-    if is_cluster and cluster.specs and (pair := protection(cluster.specs, cluster.records)):
+    if ref.kind == "Cluster" and (pair := cluster.pair):
         return pair.state.value, f" ({pair.missing})" if pair.missing else ""
     status = document(cluster, ref)["status"]
     reasons = "; ".join(status.get("reasons", ()))

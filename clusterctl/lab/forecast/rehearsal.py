@@ -18,7 +18,7 @@ from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.settings import Choice
-from clusterctl.forecast.model import longest_silence_s
+from clusterctl.forecast.model import Model, longest_silence_s
 from clusterctl.forecast.outcome import GroupOutcome, Outcome, simulate, story_of
 from clusterctl.forecast.scenario import Faults, Subject
 from clusterctl.forecast.wiring import Wiring
@@ -77,6 +77,9 @@ class Rehearsal:
                 f"a lab supports at most {plan.SERVER_LIMIT} servers and {MAX_RESOURCES} resources"
             )
             raise Failure(text, ExitCode.USAGE, "clusterctl simulate")
+        if lack := _unlike_a_labs_pair(subject):
+            text = f"refused: two servers in a lab are always a protected pair, but here {lack}"
+            raise Failure(text, ExitCode.REFUSED, "clusterctl simulate")
         self._subject, self._faults, self._watch_s, self._say = subject, faults, watch_s, say
         self._stand_ins = StandIns(specs)
         self._names = self._stand_ins.names
@@ -214,6 +217,21 @@ class Rehearsal:
         )
 
 
+def _unlike_a_labs_pair(subject: Subject) -> str:
+    """Explain why two servers would not fail over as those of a lab do; "" if they would."""
+    servers = sorted(subject.specs.servers)
+    if len(servers) != 2:
+        return ""
+    model = Model(subject)
+    if not model.is_pair:
+        return "they are not a pair"
+    for name in servers:
+        after = model.after(Faults(killed=frozenset({name})), timed=False)
+        if not after.wiring.has_quorum:
+            return after.pair_waits.text if after.pair_waits else f"the store depends on {name}"
+    return ""
+
+
 def states_left_out(subject: Subject) -> Iterator[str]:
     """Yield the conditions that may hinder a failover in the live cluster, but not in the lab."""
     wiring = Wiring.of(subject)
@@ -226,6 +244,8 @@ def states_left_out(subject: Subject) -> Iterator[str]:
     for what, names in lacking.items():
         if names:
             yield f"the lab does not reproduce {what} {', '.join(sorted(names))}"
+    if subject.specs.cluster.spec.pair and len(subject.specs.servers) == 2:
+        yield "the lab does not reproduce the cluster's `pair` settings, which choose the winner"
 
 
 @contextmanager

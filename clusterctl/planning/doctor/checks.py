@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Any
 
+from clusterctl.planning.doctor.pair_advice import after_a_power_cut, has_mirrors
 from clusterctl.planning.doctor.stall_advice import findings
 from clusterctl.planning.rules.fence_rules import (
     advice_without_fence,
@@ -25,11 +26,13 @@ from clusterctl.views.maintenance import (
 )
 from clusterctl.views.mirror import MirrorState
 from clusterctl.views.mirrors import mirrors_in
+from clusterctl.views.pair import protection
 from clusterctl.views.readiness import differences, reports, unready, warnings_of
 from clusterctl.views.server import server_view
 from clusterctl.views.store_member import outdated
 from clusterctl.views.stored import StoredRecords
 from clusterctl.views.strays import not_checking
+from clusterctl.views.votes import count_votes, has_spare
 from reconciler.decide.records import ServerFacts
 from reconciler.ports.store import QUOTA_BYTES, MemberHealth, way_out
 from specs.catalogue import TypeCatalogue
@@ -118,11 +121,11 @@ def run_checks(context: CheckContext) -> tuple[Check, ...]:
 def _quorum(context: CheckContext) -> Iterator[Check]:
     total = len(context.members)
     away = [member.server for member in context.members if not member.reachable]
-    spare = total - len(away) - (total // 2 + 1)
+    margin = count_votes(context.members, context.records).margin
     if away:
-        result = Result.FAIL if spare < 0 else Result.WARN
+        result = Result.FAIL if margin < 0 else Result.WARN
         text = f"{total - len(away)} of {total} store members answer; missing: {', '.join(away)}"
-        text += "; no other member may fail" if spare <= 0 else ""
+        text += "; no other member may fail" if margin <= 0 else ""
         yield Check("quorum", "cluster", result, text, "systemctl status clusterctl-etcd")
     else:
         yield Check("quorum", "cluster", Result.PASS, f"all {total} members of the store answer")
@@ -131,9 +134,12 @@ def _quorum(context: CheckContext) -> Iterator[Check]:
 def _witness(context: CheckContext) -> Iterator[Check]:
     total = len(context.members)
     join = "clusterctl cluster token"
-    if total < 3:
+    if total == 2 and has_spare(context.records):
+        yield Check("witness", "cluster", Result.PASS, "2 store members and a spare: 1 may fail")
+    elif total < 3:
         text = f"{total} store member(s): the store loses its quorum at the first failure"
         text += "; add a third member on any machine"
+        text += ", or make them a pair with `clusterctl cluster pair`" if total == 2 else ""
         yield Check("witness", "cluster", Result.FAIL, text, join)
     elif total % 2 == 0:
         text = f"{total} store members tolerate no more failures than {total - 1}"
@@ -141,6 +147,16 @@ def _witness(context: CheckContext) -> Iterator[Check]:
     else:
         text = f"{total} store members: {(total - 1) // 2} may fail"
         yield Check("witness", "cluster", Result.PASS, text)
+
+
+def _pair(context: CheckContext) -> Iterator[Check]:
+    pair, spare = protection(context.specs, context.records), context.records.spare
+    if pair is None or spare is None or not (spare.wanted or spare.member):
+        return
+    if pair.missing is None:
+        yield Check("pair", "cluster", Result.PASS, "either server can continue without the other")
+    else:
+        yield Check("pair", "cluster", Result.FAIL, pair.missing.text, pair.missing.next_command)
 
 
 def _space(context: CheckContext) -> Iterator[Check]:
@@ -314,7 +330,13 @@ def _power_supplies(context: CheckContext) -> Iterator[Check]:
         if server.spec.fencing is None or not server.spec.fencing.levels:
             continue
         dies = dies_with_its_fencing(context.specs, context.types, name)
-        if dies and (advice := advice_without_fence(context.specs, context.records, name)):
+        if has_spare(context.records) and (
+            lack := after_a_power_cut(context.specs, context.records, context.types, name)
+        ):
+            # With a mirror, even the loss of the standby stops a healthy service.
+            result = Result.FAIL if has_mirrors(context.specs) else Result.WARN
+            yield Check("fence-power", name, result, lack.text, lack.next_command)
+        elif dies and (advice := advice_without_fence(context.specs, context.records, name)):
             text = (
                 "only this server's own BMC can confirm that it is off, and a power cut disables "
                 "the BMC too, so its groups "
@@ -337,7 +359,8 @@ def _fence_drills(context: CheckContext) -> Iterator[Check]:
         drill, command = context.records.drills.get(name), f"clusterctl fence drill {name}"
         if drill is None:
             text = f"no drill has run; {command} tests fencing by power-cycling the server"
-            yield Check("fence-drill", name, Result.PASS, text)
+            result = Result.WARN if has_spare(context.records) else Result.PASS
+            yield Check("fence-drill", name, result, text)
         elif drill.is_running:
             text = f"a fence drill is in progress: {drill.step}"
             yield Check("fence-drill", name, Result.PASS, text)
@@ -682,6 +705,7 @@ def _upgrade(context: CheckContext) -> Iterator[Check]:
 CHECKS: tuple[Callable[[CheckContext], Iterator[Check]], ...] = (
     _quorum,
     _witness,
+    _pair,
     _space,
     _store_size,
     _store_members,

@@ -15,6 +15,7 @@ from clusterctl.planning.rules.held_servers import refuse_exposing_held_groups
 from clusterctl.planning.rules.init_profile import check_init_profile
 from clusterctl.planning.rules.mirror_lineage import check_lineage
 from clusterctl.planning.rules.notifier_rules import check_notifiers
+from clusterctl.planning.rules.pair_rules import check_pair
 from clusterctl.planning.rules.readiness_rules import check_readiness
 from clusterctl.planning.rules.removals import refuse_removals
 from clusterctl.planning.rules.rule import ClusterCheck, Entrance, Rule, SpecCheck
@@ -52,6 +53,7 @@ CLUSTER_RULES: tuple[Rule[ClusterCheck], ...] = (
     Rule("mirror-lineage", check_lineage),
     Rule("existing-data", check_existing_data),
     Rule("fences", lambda c: check_fences(c.proposal, c.records, c.types)),
+    Rule("pair", check_pair),
     Rule("ocf-agents", lambda c: check_agents(c.connection, c.proposal, c.records)),
     Rule("readiness", lambda c: check_readiness(c.proposal, c.records, c.survey)),
     Rule("server-findings", check_findings),

@@ -13,6 +13,7 @@ from clusterctl.views.health import WORDS, Attention, Severity
 from clusterctl.views.mirror import MirrorView
 from clusterctl.views.mirrors import mirrors_of
 from clusterctl.views.monitor import MonitorView
+from clusterctl.views.votes import count_votes
 from clusterctl.web.api.live import View
 from clusterctl.web.console.frame.causes import consequences_of
 from reconciler.decide.records import EventRecord, Operation
@@ -40,7 +41,7 @@ class Moment:
         self.specs = view.cluster.specs or SpecSet.of(())
         self.event_revisions = view.event_revisions
         self.alarms = self.health.alarms
-        if self.stale_since and 2 * sum(one.reachable for one in self.members) <= len(self.members):
+        if self.stale_since and count_votes(self.members, self.state.records).margin < 0:
             text = "the store has no quorum: groups cannot be started or moved"
             self.alarms = (Attention(Severity.CRITICAL, "store", text), *self.alarms)
         self.verdict = "unknown" if self.stale_since else WORDS[self.health.severity]

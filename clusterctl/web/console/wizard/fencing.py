@@ -10,6 +10,7 @@ from typing import Any
 from clusterctl.actions.fencing import check_level
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
+from clusterctl.views.pair import PairState, protection
 from clusterctl.web.console.configure.worker import in_worker
 from clusterctl.web.console.configure.workspace import Workspace
 from clusterctl.web.console.wizard.servers import doctor, rows_of_kind
@@ -19,7 +20,9 @@ CONSENT = "I accept manual failover"
 
 def _gaps(space: Workspace) -> set[str]:
     gaps = {f"server/{name}" for name, one in space.specs.servers.items() if not one.spec.fencing}
-    return gaps | {"witness"} if len(space.view.members) < 3 else gaps
+    pair = protection(space.specs, space.records)
+    is_protected = pair is not None and pair.state is PairState.PROTECTED
+    return gaps | {"witness"} if len(space.view.members) < 3 and not is_protected else gaps
 
 
 def lacks_consent(space: Workspace) -> bool:
@@ -52,7 +55,7 @@ async def values(space: Workspace) -> dict[str, Any]:
     levels = _levels(space)
     # The tests of the servers say nothing about a device that is only in the draft.
     drafted = {name for name in levels if levels[name] and f"Server/{name}" in space.edits}
-    checks = await in_worker(doctor, space, "quorum", "witness", "fencing")
+    checks = await in_worker(doctor, space, "quorum", "witness", "pair", "fencing")
     return {
         "rows": rows_of_kind(space, "Server"),
         "levels": levels,

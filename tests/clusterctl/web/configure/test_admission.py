@@ -13,6 +13,7 @@ from clusterctl.planning.rules.table import CLUSTER_RULES, SPEC_RULES
 from clusterctl.web.api.site import Site
 from reconciler.decide.records import MirrorRecord, Session
 from reconciler.decide.records.agent_metadata import AgentAnswer
+from reconciler.decide.records.pair import Spare
 from reconciler.decide.records.readiness import Lack, LackCode
 from tests.support.api.given import client_of
 from tests.support.cli.fixtures import KEYS, SPECS, FakeCluster
@@ -62,6 +63,14 @@ BAD = {
         "outlet: 2",
         "fencing.levels=[{type: test-pdu, outlet: 2}]",
         "power off both",
+    ),
+    "pair": Bad(
+        "Group/web",
+        GROUP,
+        "servers: [n1, n2]",
+        "proofs: [released, fenced, none]",
+        "proofs=[released, fenced, none]",
+        "a pair cannot offer",
     ),
     "ocf-agents": Bad(
         "Resource/more", OCF, "Dummy", "Typo", "agent=heartbeat:Typo", "not installed"
@@ -229,6 +238,8 @@ def test_a_bad_spec_is_not_stored(
     if rule == "engines":
         served = MirrorRecord(resource="data", servers=("n1", "n2"), generation="ab", epoch=1)
         cluster.put(KEYS.mirror("data"), served)
+    if rule == "pair":
+        cluster.put(KEYS.spare, Spare(member="5a", servers=("n1", "n2")))
     if rule == "versions":
         cluster.put(KEYS.session("n3"), Session(server="n3", boot_id="b", incarnation="i", lease=3))
     assert BAD[rule].message in entrances.send(entrance)
