@@ -14,7 +14,6 @@ from clusterctl.client.quorum import ON_THE_SURVIVOR, QuorumLost
 from reconciler.adapters.linux.pair_files import LinuxPairFiles
 from reconciler.decide.actions import Advice
 from reconciler.decide.pair.files import Condition, Report
-from reconciler.decide.pair.shot import fork_advice, not_current_advice
 from reconciler.ports.store import Unavailable
 from specs.errors import SpecError
 
@@ -100,6 +99,8 @@ def local_pair(cli: CliContext) -> LocalPair | None:
 
 
 def _read(cli: CliContext, config: "AgentConfig") -> LocalPair | None:
+    from reconciler.decide.pair.shot import fork_advice, not_current_advice  # slow to import
+
     files, me = LinuxPairFiles(config.state_directory, config.run_directory), config.server
     report = files.report()
     if report is not None and report.is_fresh(cli.clock.now()):

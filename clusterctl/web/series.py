@@ -12,7 +12,6 @@ from prometheus_client import Metric, generate_latest
 
 from clusterctl.views.cluster_state import ClusterState
 from clusterctl.views.health import Health, cluster_health
-from clusterctl.views.pair import PairState
 from reconciler.decide.records import MonitorState, Phase, Wanted
 from reconciler.events import CATALOGUE, Severity, severity_of
 from reconciler.ports.store import QUOTA_BYTES, MemberHealth
@@ -128,7 +127,7 @@ def _of_cluster(state: ClusterState, health: Health) -> Iterator[Sample]:
     yield "status", (), health.severity
     yield "spec_revision", (), state.revision
     if health.pair is not None:
-        for one in PairState:
+        for one in type(health.pair.state):  # `views.pair` is slow to import
             yield "pair_state", (one.value,), health.pair.state is one
     for server in health.servers:
         yield "server_online", (server.name,), server.state == "online"

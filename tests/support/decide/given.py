@@ -109,7 +109,10 @@ class Given:
     def server(self, name: str, levels: int = 1, after: str = "on") -> Self:
         number = len(self.servers) + 1
         fencing = {
-            "levels": [{"type": "plain", "guid": f"guid-{name}"}] * levels,
+            "levels": [
+                {"type": "plain", "guid": f"guid-{name}"} | ({"port": n} if n else {})
+                for n in range(levels)
+            ],
             "afterFence": after,
         }
         spec = {
