@@ -29,6 +29,7 @@ from clusterctl.host.layout import BootstrapError, Layout
 from reconciler import __version__
 from reconciler.config import load_config
 from reconciler.decide.keys import Keys
+from reconciler.decide.records.pair import Spare
 from reconciler.ports.store import KeyValue, Store
 from reconciler.repository import SpecRepository
 
@@ -103,7 +104,7 @@ def belongs(keys: Keys, key: str) -> bool:
     return (
         path[0] == "spec"
         or path[:2] in (("run", "groups"), ("run", "mirrors"), ("run", "consents"))
-        or path == ("run", "store")
+        or path in (("run", "store"), ("run", "spare"))
         or path[0] == "config"
         or (path[0] == "tokens" and path[1].startswith("server-"))
     )
@@ -152,7 +153,7 @@ async def save(
         kept = (item for item in operational if not item.key.startswith(keys.password("")))
         operational = [_without_password(keys, item) for item in kept]
     files = {
-        "store.jsonl": store_lines(item for item in items if belongs(keys, item.key)),
+        "store.jsonl": store_lines(_durable(keys, one) for one in items if belongs(keys, one.key)),
         OPERATIONS: store_lines(operational),
         **secrets_by_name,
     }
@@ -175,6 +176,16 @@ async def save(
     except OSError as error:
         raise BootstrapError(f"{path} cannot be written: {error.strerror}") from error
     return read(path)  # a backup that cannot be read is useless, so find out now
+
+
+def _durable(keys: Keys, item: KeyValue) -> KeyValue:
+    """Keep only the wish to be a pair. The spare member belongs to the store that is saved."""
+    if item.key != keys.spare:
+        return item
+    try:
+        return replace(item, value=Spare(wanted=Spare.from_bytes(item.value).wanted).to_bytes())
+    except ValidationError:
+        return item
 
 
 def _without_password(keys: Keys, item: KeyValue) -> KeyValue:

@@ -19,7 +19,14 @@ from urllib.parse import urlsplit
 
 from cryptography import x509
 
-from clusterctl.bootstrap import certificates, etcd_member, member_process, renewal, restoring
+from clusterctl.bootstrap import (
+    certificates,
+    etcd_member,
+    member_process,
+    pair_remains,
+    renewal,
+    restoring,
+)
 from clusterctl.bootstrap.certificates import CA_KEYS
 from clusterctl.bootstrap.first_server import (
     Identity,
@@ -73,6 +80,7 @@ async def join(
     _refuse_other_cluster(layout, ca)
     if discard_store:
         restoring.set_aside(layout)
+        await pair_remains.set_aside(layout)
     etcd_member.require_free_ports(layout, addresses, ports)
     keys = {name: certificates.stored_key(layout, name) for name in ("server", "agent", "admin")}
     answer = await _enrol(

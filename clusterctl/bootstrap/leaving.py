@@ -1,16 +1,20 @@
 """`cluster leave`: removes a server permanently, by reversing the steps of joining.
 
-The command removes, in this order: the server's spec, its store membership, its agent's access, and
-its enrolment record. Each step skips work that is already done, so the command can be repeated.
+The command removes, in this order: the server's spec, its agent's access, its store membership
+with a pair's spare member, and its enrolment record. Each step skips work that is already done, so
+the command can be repeated.
 """
 
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from clusterctl.actions.operations import who
-from clusterctl.bootstrap import departed
+from clusterctl.bootstrap import departed, pair_requests
 from clusterctl.bootstrap.certificates import agent_user
+from clusterctl.bootstrap.pair_members import fork_of
+from clusterctl.bootstrap.pairing import PairChange
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import Ref
@@ -41,6 +45,16 @@ def open_admin(endpoints: tuple[str, ...], tls: "Tls | None") -> EtcdAdmin:
     return EtcdAdmin(endpoints, *files)
 
 
+@asynccontextmanager
+async def pair_change(connection: "Connection") -> AsyncIterator[PairChange]:
+    """Yield a `PairChange` that uses the context's certificate. Raises `Failure`."""
+    admin = open_admin(connection.settings.endpoints, connection.settings.tls)
+    try:
+        yield PairChange(connection.store, admin, connection.keys)
+    finally:
+        await admin.close()
+
+
 async def leave(
     connection: "Connection", admin: EtcdAdmin, types: "TypeCatalogue", server: str, tell: Tell
 ) -> int:
@@ -57,6 +71,9 @@ async def leave(
     if joined is None and server not in names and str(ref) not in stored.objects:
         raise Failure(f"there is no server {server}", ExitCode.USAGE, "clusterctl get servers")
     records = await read_run(connection)
+    pair = PairChange(connection.store, admin, connection.keys)
+    if (before := await pair.read()) is not None:
+        pair_requests.refuse(fork_of(before))
     refuse_needed(server, records)
     health = await connection.store.members(timeout_s=connection.settings.timeout_s)
     refuse_last_ca_key(server, records, health, joined=joined is not None)
@@ -65,16 +82,20 @@ async def leave(
         await _forget_spec(connection, types, ref)
         tell(f"server/{server} was removed from the specs")
     await departed.note(connection.store, connection.keys, [server])
+    await admin.remove_user(agent_user(server))
+    tell("the server's agent no longer has access to the store")
+    await pair_requests.until_done(lambda: pair.release(server), pair_requests.WAIT_S)
+    if before is not None and server in before.record.servers:
+        tell("the pair has ended, and its spare member was removed from the store")
     for member in await admin.members():
         if member.name == server:
             await admin.remove(member.member_id)
-            tell(f"the server's etcd member was removed from the store; members left: {left}")
-    await admin.remove_user(agent_user(server))
-    tell("the server's agent no longer has access to the store")
+    if server in names:
+        tell(f"the server's etcd member was removed from the store; members left: {left}")
     status = Delete(f"{connection.keys.status}{server}/", prefix=True)
     keys = connection.keys
     run = [keys.cordon(server), keys.hold(server), keys.identity(server), keys.preparation(server)]
-    operations = (status, *(Delete(key) for key in (*run, record)))
+    operations = (status, *(Delete(key) for key in (*run, keys.vote(server), record)))
     await connection.store.commit(Transaction((), operations), timeout_s=5.0)
     tell("to join again, the server needs a new token")
     return left

@@ -165,6 +165,14 @@ class PairChange:
         """Remove the spare for good."""
         return await self.request(wanted=False) or await self._finish()
 
+    async def renew(self) -> Advice | None:
+        """Have the spare replaced by a new member, which both servers fill from scratch."""
+        if (found := await self.read()) is None or not found.record.member:
+            return None
+        if (needed := why_needed(found)) is not None:
+            return needed
+        return None if await self.write(found, ended(found)) else CHANGED
+
     async def release(self, server: str) -> Advice | None:
         """Remove the spare, and the member of a server that leaves or is replaced.
 

@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 
 from pydantic import BaseModel
 
-from clusterctl.bootstrap import backup, certificates, etcd_member, restoring, units
+from clusterctl.bootstrap import backup, certificates, etcd_member, pair_remains, restoring, units
 from clusterctl.bootstrap.admission import STORE_MEMBER_LIMIT, ServerRecord
 from clusterctl.bootstrap.first_server import open_store
 from clusterctl.bootstrap.store_copy import opened_copy
@@ -29,6 +29,7 @@ from reconciler.adapters.peers.spawn import try_connect
 from reconciler.adapters.peers.view import parse_view
 from reconciler.config import AgentConfig, load_config
 from reconciler.decide.keys import Keys
+from reconciler.decide.pair.files import Condition
 from reconciler.ports.store import Store, StoreError
 from reconciler.pulse.link import receive_message
 from reconciler.repository import SpecRepository
@@ -39,6 +40,8 @@ ANSWER_S = 4.0
 This is longer than the first two TCP retransmissions, and longer than a failed ARP lookup.
 """
 HEARD_WITHIN_S = 5.0
+LACKS_ONLY_PROOF = (Condition.FENCE_FAILED, Condition.NOT_DRILLED, Condition.PAUSED)
+"""A pair's server in these conditions has every write, and needs no recovery."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,6 +175,16 @@ async def _check_first(layout: Layout, config: AgentConfig, lost: Collection[str
     if not (certificates.can_sign(layout) and layout.key("admin").exists()):
         text = "refused: this server lacks the key of the CA or of the administrator"
         raise Failure(text, ExitCode.REFUSED, "clusterctl cert restore-ca BACKUP")
+    pair = pair_remains.files(layout)
+    if (report := pair.report()) is not None and report.condition in LACKS_ONLY_PROOF:
+        text = f"refused: this server can continue without any loss once {report.peer} is off"
+        raise Failure(text, ExitCode.REFUSED, f"clusterctl fence confirm {report.peer}")
+    if pair.fork() is None:  # a forked store may have a quorum, but nobody acts on it
+        await _refuse_quorum(layout, config)
+    refuse_living(sorted(heard_by_pulse(config) & set(lost)))
+
+
+async def _refuse_quorum(layout: Layout, config: AgentConfig) -> None:
     store = open_store(layout, config.cluster, config.endpoints, patient=True)
     try:
         await store.get(Keys(config.cluster).head)
@@ -182,7 +195,6 @@ async def _check_first(layout: Layout, config: AgentConfig, lost: Collection[str
         raise Failure(text, ExitCode.REFUSED, "clusterctl status")
     finally:
         await store.close()
-    refuse_living(sorted(heard_by_pulse(config) & set(lost)))
 
 
 def heard_by_pulse(config: AgentConfig) -> set[str]:

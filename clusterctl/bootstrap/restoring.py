@@ -17,7 +17,14 @@ from datetime import UTC, datetime
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from clusterctl.bootstrap import certificates, cluster_key, etcd_member, first_server, units
+from clusterctl.bootstrap import (
+    certificates,
+    cluster_key,
+    etcd_member,
+    first_server,
+    pair_remains,
+    units,
+)
 from clusterctl.bootstrap.backup import Backup
 from clusterctl.bootstrap.first_server import Identity, open_admin, open_store
 from clusterctl.bootstrap.revival import Revival, revive
@@ -238,6 +245,7 @@ async def restore(todo: Plan, wait_s: float, tell: Callable[[str], None]) -> int
     if installed and not todo.is_under_way():
         units.stop([units.ETCD])
     make_room(todo)
+    await pair_remains.set_aside(todo.layout)
     if installed:
         units.start([units.ETCD])
     else:

@@ -45,6 +45,9 @@ def protection(specs: SpecSet, records: StoredRecords) -> Protection | None:
         if len(specs.servers) != 2:
             return None
         adding = Advice("the spare member is being added to the store", "clusterctl doctor")
+        if spare is not None and spare.joining:
+            text = f"the pair was ended for the join of {spare.joining}, which has not finished"
+            adding = Advice(text, f"on {spare.joining}: journalctl -u clusterctl-etcd")
         return Protection(
             PairState.UNPROTECTED, why_no_spare(specs, records, specs.servers) or adding
         )

@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 import click
 
 from clusterctl.bootstrap.explained import explained
+from clusterctl.cli.cluster_pair import pair
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option, timeout_option
 from clusterctl.cli.grammar import SERVER, aliased_option
 from clusterctl.cli.maintenance_options import (
@@ -35,6 +36,9 @@ TOKEN_LIMIT = 16 * 1024
 @click.group()
 def command() -> None:
     """Create a cluster, add or remove servers, or shut the cluster down."""
+
+
+command.add_command(pair)
 
 
 @command.command(cls=ClusterCommand)
@@ -319,6 +323,8 @@ def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
         f"on {name}: {wipe}, then remove /etc/clusterctl",
         f"to invalidate the server's keys: {departed.rotate_command(cli.settings().cluster)}",
     ]
+    if left == 2:
+        todo.append("to see whether the two servers survive the loss of either: clusterctl status")
     valid = departed.still_valid(name)
     text = "\n".join([*steps, valid, *(f"next: {line}" for line in todo)])
     data = {"server": name, "done": steps, "membersLeft": left, "next": todo, "stillValid": valid}

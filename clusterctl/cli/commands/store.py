@@ -152,8 +152,11 @@ def repair(cli: CliContext, anyway: bool, output: str) -> ExitCode:
 
 
 async def _repair(cli: CliContext, output: str, *, anyway: bool) -> ExitCode:
+    from clusterctl.bootstrap import pair_repair
+
     async with connected(cli) as connection:
         alarms = {m.alarm for m in await connection.store.members() if m.alarm}
+        records = await read_run(connection)
     if DAMAGED in alarms:
         text = f"refused: {DAMAGED}; a damaged store member cannot be repaired and must be replaced"
         raise Failure(text, ExitCode.REFUSED, "clusterctl doctor")
@@ -163,7 +166,10 @@ async def _repair(cli: CliContext, output: str, *, anyway: bool) -> ExitCode:
         else:
             click.echo(cli.style.plain(cli.style.mark("ok", "the store already accepts writes")))
         return ExitCode.DONE
-    before, after = await _make_space(cli)
+    before, after = await _make_space(cli, pair_repair.running_spare(cli.layout, records))
+    if alarms and records.spare is not None and records.spare.member:
+        async with connected(cli) as connection:
+            await pair_repair.renew_spare(connection, lambda text: click.echo(text, err=True))
     if output == "json":
         sizes = {one.server: one for one in before}
         shown = [
@@ -202,7 +208,7 @@ def _mib(size: int) -> str:
     return f"{size / 1024**2:.1f} MiB"
 
 
-async def _make_space(cli: CliContext) -> "tuple[Sequence[Usage], Sequence[Usage]]":
+async def _make_space(cli: CliContext, spare_url: str) -> "tuple[Sequence[Usage], Sequence[Usage]]":
     from reconciler.adapters.etcd.endpoints import TlsFiles
     from reconciler.adapters.etcd.space import StoreSpace
 
@@ -210,6 +216,6 @@ async def _make_space(cli: CliContext) -> "tuple[Sequence[Usage], Sequence[Usage
     tls = settings.tls
     space = StoreSpace(settings.endpoints, TlsFiles(tls.ca, tls.cert, tls.key) if tls else None)
     try:
-        return await space.repair(lambda text: click.echo(text, err=True))
+        return await space.repair(lambda text: click.echo(text, err=True), spare_url)
     finally:
         await space.close()

@@ -63,11 +63,12 @@ class StoreSpace:
             await endpoint.close()
 
     async def repair(
-        self, tell: Callable[[str], None]
+        self, tell: Callable[[str], None], spare_url: str = ""
     ) -> tuple[tuple[Usage, ...], tuple[Usage, ...]]:
         """Reclaim space, and return the usage (before, after) by server.
 
-        `tell` is called with a progress message for each step.
+        `tell` is called with a progress message for each step. `spare_url` is a pair's spare
+        member, if it is running: it would raise the alarm again.
 
         Raises `StoreError`. Completed steps are not undone, and it is safe to call this again.
         """
@@ -81,6 +82,12 @@ class StoreSpace:
             tell(f"{place.member.name} is being defragmented")
             await self._call(place, "defragment", place.endpoint.wire().defragment(DEFRAGMENT_S))
             done.append(place)
+        if spare_url:
+            tell("the spare member is being defragmented")
+            try:
+                await self._endpoint(spare_url).wire().defragment(DEFRAGMENT_S)
+            except AttemptFailed as failure:
+                raise store_error([failure], "defragment the spare member") from None
         await self._call(done[0], "disarm", done[0].endpoint.wire().disarm_no_space(CALL_S))
         return before, tuple(place.usage for place in await self._places())
 

@@ -3,8 +3,8 @@
 The agent creates one and runs `run()`.
 
 It connects, configures the daemon, and repeats everything after a reconnect. It starts a daemon if
-there is none, and replaces one that hangs. Closing it leaves the daemon running, so that this
-server's heartbeats continue while the agent restarts.
+there is none, and replaces one that hangs or is too old for a pair. Closing it leaves the daemon
+running, so that this server's heartbeats continue while the agent restarts.
 """
 
 import asyncio
@@ -47,6 +47,7 @@ _RETRY_S = 0.1
 _START_S = 5.0
 _MAX_BACKOFF_S = 2.0
 _REARM_S = 0.5
+_FRESH_PROOF_S = 1.0
 _HANG_FACTOR = 2  # a pulse that is silent for twice as long as promised will not recover
 
 
@@ -120,7 +121,7 @@ class PulsePeers:
         self._view = PeersView(taken_at=clock.now())
         self._status = PulseStatus()
         self._waking = waking_parts(self._view, self._status)
-        self._was_alive = self._was_reporting = self._is_reconfigured = False
+        self._was_alive = self._was_reporting = self._is_reconfigured = self._has_replaced = False
         self._sign_at = clock.now()  # time of the last message, or since when one is due
         self._generation = 0
         self._returned = 0
@@ -345,6 +346,30 @@ class PulsePeers:
             if now - self._sign_at > _HANG_FACTOR * self._promise():
                 self._kill_hung(pulse_pid(self._socket))
                 return
+            if self._should_replace(now) and kill_pulse(pid := pulse_pid(self._socket)):
+                self._has_replaced = True
+                self._emit("pulse_replaced", pid=pid)
+                return
+
+    def _should_replace(self, now: float) -> bool:
+        """Return whether the daemon is too old for a pair, and a new one can be started now.
+
+        That is the same as a crash of the daemon: the new one inherits its deadlines. Meanwhile the
+        store shows that this server is alive, and our descriptor keeps the watchdog open.
+        """
+        view, report = self.view(), self._report or {}
+        if view.carries_pair or self._has_replaced or not (self._pair and self._pair["word"]):
+            return False
+        proven_at = report.get("proven_at") if report.get("store") == "quorum" else None
+        return (
+            view.pulse_alive
+            and self._configured.is_set()
+            and proven_at is not None
+            and now - proven_at <= _FRESH_PROOF_S
+            and not (view.paused or view.condemned or view.frozen or view.asks)
+            and not any(peer.suspect or peer.silent for peer in view.peers.values())
+            and (self._watchdog is not None or not view.watchdog_s)
+        )
 
     def _kill_hung(self, pid: int | None) -> None:
         killed = pid is not None and kill_pulse(pid)
@@ -422,7 +447,7 @@ class PulsePeers:
             self._take_armed(message)
         elif op == "watchdog-failed":
             self._emit("watchdog_failed", error=str(message.get("reason")))
-        elif op == "refused":
+        elif op == "refused" and message.get("what") != "pair":  # see `_should_replace`
             self._emit("pulse_refused", what=message.get("what"), reason=message.get("reason"))
             if message.get("what") == "configure":
                 self._refusal = str(message.get("reason"))

@@ -44,6 +44,11 @@ EVENTS: tuple[EventType, ...] = (
         "Run `clusterctl cert status` to see how to renew it.",
     ),
     info("pulse_started", "pid", "The agent has started the heartbeat daemon."),
+    info(
+        "pulse_replaced",
+        "pid",
+        "The heartbeat daemon of an older release cannot serve a pair, so a new one is started.",
+    ),
     info("pulse_heard", "", "The heartbeat daemon is responding."),
     error(
         "pulse_lost",

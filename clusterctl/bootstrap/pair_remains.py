@@ -1,0 +1,45 @@
+"""Reads and sets aside the files that a pair keeps on this server, when its store is replaced."""
+
+from datetime import UTC, datetime
+
+from clusterctl.host.layout import BootstrapError, Layout
+from reconciler.adapters.linux.pair_files import LinuxPairFiles
+from reconciler.adapters.linux.spare_process import SpareProcess
+from reconciler.files import sync_directory
+from reconciler.spare import SparePaths
+
+
+def spare_paths(layout: Layout) -> SparePaths:
+    return SparePaths(layout.configuration, layout.state, layout.root / "run/clusterctl")
+
+
+def files(layout: Layout) -> LinuxPairFiles:
+    return LinuxPairFiles(layout.state, spare_paths(layout).run)
+
+
+async def set_aside(layout: Layout) -> None:
+    """Stop the spare of a former store, and keep it from starting again. Raises `BootstrapError`.
+
+    Call this only after this server's member has lost its data. The holder file, the fork file and
+    the spare's data are moved to one folder. This can be repeated.
+    """
+    paths, own = spare_paths(layout), files(layout)
+    target = layout.state / f"pair.before-{datetime.now(UTC):%Y%m%dT%H%M%SZ}"
+    try:
+        # First, because an agent that still runs may write its holder file again.
+        paths.own("plan.json").unlink(missing_ok=True)
+        if not await SpareProcess(paths).end():
+            raise BootstrapError(
+                "the spare member of the former store does not end: systemctl stop "
+                "clusterctl-spare, then repeat this command"
+            )
+        if own.memory() is not None:
+            own.save_memory(None)
+        found = [*paths.holder.parent.glob("*.json"), *paths.own("").glob("data-*")]
+        for path in found:
+            target.mkdir(mode=0o700, exist_ok=True)
+            path.rename(target / path.name)
+        for folder in {path.parent for path in found}:
+            sync_directory(folder)
+    except OSError as error:
+        raise BootstrapError(f"the files of the former pair cannot be moved: {error}") from error
