@@ -11,6 +11,7 @@ import time
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -19,6 +20,7 @@ from reconciler.adapters.peers.configuration import (
     kill_cgroup,
     kill_process,
 )
+from reconciler.adapters.peers.view import parse_view
 from reconciler.decide.hearing import PeersView
 from tests.support.resources.places import Recorder
 from tests.system.integration.pulse_setup import KEY, PATIENCE_S, Cluster, until
@@ -108,6 +110,31 @@ async def test_a_killed_pulse_is_replaced_and_heard_again(cluster: Cluster) -> N
     os.kill(before, signal.SIGKILL)
     await until(lambda: cluster.pid("n2") != before, "a new pulse")
     await until(lambda: cluster.hears_all("n2") and cluster.hears_all("n1"), "all heard again")
+
+
+async def test_a_pulse_too_old_for_a_pair_is_replaced_while_the_store_answers(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await cluster.start_all()
+    old = {cluster.pid(name) for name in cluster.names}
+
+    def as_if_old(message: dict[str, Any], **options: bool) -> PeersView:
+        return parse_view({**message, "carries_pair": False}, **options)
+
+    def has_new_pulse(name: str, store: str) -> bool:
+        cluster.peers[name].report(store=store, proven_at=time.monotonic())
+        return cluster.pid(name) not in old
+
+    monkeypatch.setattr("reconciler.adapters.peers.pulse_peers.parse_view", as_if_old)
+    for name in ("n2", "n3"):
+        cluster.peers[name].tell_pair("word", keeps=False)
+
+    def only_n2_is_new() -> bool:
+        assert not has_new_pulse("n1", "quorum"), "it is in no pair"
+        assert not has_new_pulse("n3", "no-quorum"), "only its heartbeats show that it is alive"
+        return has_new_pulse("n2", "quorum") and cluster.hears_all("n2")
+
+    await until(only_n2_is_new, "a new pulse")
 
 
 async def test_a_hung_pulse_is_reported_and_replaced(cluster: Cluster) -> None:
