@@ -15,6 +15,7 @@ from tests.support.lab.lab_under_test import SOURCE, missing
 from tests.system.acceptance import selection
 from tests.system.acceptance.columns import COLUMNS
 from tests.system.acceptance.jobs import Job, pytest_job, run_all, scenario_job
+from tests.system.acceptance.pair_columns import NEED_THREE, PAIR_COLUMNS
 from tests.system.acceptance.rolling_upgrade import RELEASE, has_release
 from tests.system.acceptance.rows import ROWS
 from tests.system.acceptance.scenario import Scenario
@@ -26,8 +27,9 @@ def parse(words: Sequence[str]) -> argparse.Namespace:
     add = parser.add_argument
     add("--table", action="store_true", help="the whole table")
     add("--row", nargs="+", action="extend", choices=ROWS, help="these rows, in one lab")
-    events = [*COLUMNS, *SITE_COLUMNS]
+    events = [*COLUMNS, *SITE_COLUMNS, *PAIR_COLUMNS]
     add("--column", nargs="+", action="extend", choices=events, help="these events, in order")
+    add("--servers", type=int, choices=(2, 3), default=3, help="2 for a pair (default 3)")
     add("--minutes", type=float, default=0.0, help="random events for this long")
     add("--seed", type=int, default=1, help="seed of the random events (default 1)")
     add("--only", nargs="+", metavar="TEXT", help="only jobs whose name contains one of these")
@@ -37,25 +39,44 @@ def parse(words: Sequence[str]) -> argparse.Namespace:
     options = parser.parse_args(words)
     if not 0 <= options.minutes <= 360:
         parser.error("--minutes must be between 0 and 360; the disks of the rows hold no more")
+    if options.servers != 2 and (own := sorted(PAIR_COLUMNS.keys() & set(options.column or ()))):
+        parser.error(f"the column {own[0]} runs only on a pair; next: add --servers 2")
     return options
+
+
+def on_a_pair(scenarios: Sequence[Scenario]) -> list[Scenario]:
+    """Move the labs to two servers, and report the columns that cannot follow."""
+    found = []
+    for lab in scenarios:
+        for column in filter(NEED_THREE.get, lab.columns):
+            print(f"SKIPPED {column} on a pair: {NEED_THREE[column]}")
+        columns = [column for column in lab.columns if column not in NEED_THREE]
+        if columns or lab.minutes:
+            found.append(replace(lab, name=f"pair-{lab.name}", columns=columns, servers=2))
+    return found
 
 
 def choose(options: argparse.Namespace) -> list[Job]:
     output, tests = options.output.resolve(), []
+    is_pair = options.servers == 2
     if options.table or options.row or options.column or options.minutes:
         rows = tuple(dict.fromkeys(options.row or ()))
         labs = [Scenario("cells", rows)] if rows else selection.TABLE
         if not rows and SITE_COLUMNS.keys() & set(options.column or ()):
             labs = [selection.SITE]
-        columns = options.column or (() if options.minutes and not options.table else [*COLUMNS])
+        every = [*(PAIR_COLUMNS if is_pair else ()), *COLUMNS]
+        columns = options.column or (() if options.minutes and not options.table else every)
         scenarios = [
             replace(lab, columns=columns, minutes=options.minutes, seed=options.seed)
             for lab in labs
         ]
         if options.table and not rows and not options.column:
             scenarios.append(selection.SITE)
+        scenarios = on_a_pair(scenarios) if is_pair else scenarios
+    elif is_pair:
+        scenarios = [selection.PAIR]
     else:
-        scenarios = [*selection.DEFAULT, selection.SITE]
+        scenarios = [*selection.DEFAULT, selection.SITE, selection.PAIR]
         if has_release():
             scenarios.append(selection.ROLLING_UPGRADE)
         else:
@@ -71,7 +92,7 @@ def main(words: Sequence[str]) -> int | str:
     options = parse(words)
     jobs = choose(options)
     if not jobs:
-        return "--only matches no job; next: make acceptance ARGS=--list"
+        return "these options match no job; next: make acceptance ARGS=--list"
     if options.list:
         print("\n".join(job.folder.name for job in jobs))
         return 0

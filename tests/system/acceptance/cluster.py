@@ -19,9 +19,8 @@ from tests.system.acceptance.rows.row import Row
 DEADLINE_S = 240.0
 """For every wait. It is far above any normal duration, and below a pause or backoff of minutes."""
 STEADY_WRITES = 5
-SERVERS = ("n1", "n2", "n3")
-PAIR = SERVERS[:2]
-"""The servers that run groups. The third one only votes."""
+PAIR = ("n1", "n2")
+"""The servers that run groups. A third one, if the lab has it, only votes."""
 _RUN_EACH = """
 import json, sys
 for words in json.loads(sys.argv[1]):
@@ -40,8 +39,11 @@ def other(server: str) -> str:
 
 
 class Cluster:
-    def __init__(self, directory: Path, rows: Sequence[Row], source: Path) -> None:
+    def __init__(
+        self, directory: Path, rows: Sequence[Row], source: Path, servers: int = 3
+    ) -> None:
         self.directory, self.rows = directory, rows
+        self.servers = tuple(f"n{number + 1}" for number in range(servers))
         self.source = source
         """The tree whose `clusterctl` the administrator uses."""
         self.shared = directory / "shared"
@@ -50,6 +52,8 @@ class Cluster:
         self.suffix = ""
         """What renames have added to the name of each row."""
         self._began = time.monotonic()
+        self.handed_over = 0.0
+        """When `lab up` ended. The fence drills of a pair come before that."""
 
     @property
     def plan(self) -> plan.Plan:
@@ -203,6 +207,9 @@ class Cluster:
         self.serves()
         since = time.monotonic()
         self.wait(lambda: self._degradations(since))
+        if self.servers == PAIR:
+            timeout = f"{DEADLINE_S:.0f}s"
+            self.ctl("wait", "cluster/demo", "--for", "protected", "--timeout", timeout)
         self.serves()
 
     def _degradations(self, since: float) -> list[str]:
@@ -214,7 +221,9 @@ class Cluster:
         }
         green = observer.green_rows(status)
         found = [
-            f"{name} is not online" for name in SERVERS if boots.get(name) != self.boot_id(name)
+            f"{name} is not online"
+            for name in self.servers
+            if boots.get(name) != self.boot_id(name)
         ]
         found += [f"{row.name} is not green" for row in self.rows if row.name not in green]
         members = status["store"]["members"]
@@ -223,9 +232,10 @@ class Cluster:
 
     def violations(self) -> list[str]:
         records = list(self.log.records())
-        for server in SERVERS:
+        for server in self.servers:
             history = (self.plan.node_directory(server) / "power-history.jsonl").read_text()
-            records += observer.shutdowns(server, map(json.loads, history.splitlines()))
+            ended = observer.shutdowns(server, map(json.loads, history.splitlines()))
+            records += [one for one in ended if one.at > self.handed_over]
         return [
             f"{one.kind}: {one.subject} at {one.at - self._began:.0f}s: {one.detail}"
             for one in judge(records, {row.name: row.detection_s for row in self.rows})

@@ -6,7 +6,7 @@ for the cluster to recover by itself, and asks the judge.
 
 from collections.abc import Callable
 
-from tests.system.acceptance.cluster import SERVERS, Cluster, Failed, other
+from tests.system.acceptance.cluster import Cluster, Failed, other
 
 Event = Callable[[Cluster, str], None]
 
@@ -89,10 +89,10 @@ def full_disk(cluster: Cluster, server: str) -> None:
 
 def power_loss(cluster: Cluster, server: str) -> None:
     """All servers lose power at once. When it returns, this server boots last."""
-    for name in SERVERS:
+    for name in cluster.servers:
         cluster.intend_shutdown(name, forced=True)
-    cluster.press("off", *SERVERS)
-    cluster.press("on", *(name for name in SERVERS if name != server))
+    cluster.press("off", *cluster.servers)
+    cluster.press("on", *(name for name in cluster.servers if name != server))
     cluster.press("on", server)
 
 
@@ -106,7 +106,7 @@ def key_rotation(cluster: Cluster, server: str) -> None:
     """A step is refused until all servers use the previous keys; do what the refusal advises."""
 
     def refresh() -> None:
-        for name in SERVERS[1:]:
+        for name in cluster.servers[1:]:
             cluster.shell(name, "clusterctl cluster refresh")
 
     def refusals() -> list[str]:

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from tests.support.lab.lab_under_test import SOURCE, LabUnderTest
-from tests.system.acceptance.cluster import PAIR, SERVERS, Cluster
+from tests.system.acceptance.cluster import PAIR, Cluster
 from tests.system.acceptance.evidence import Write
 from tests.system.acceptance.programs import ledger
 from tests.system.acceptance.rows.row import EXISTING, Row
@@ -32,9 +32,9 @@ def running(cluster: Cluster, diagnostics: Path, *, on_defaults: bool) -> Iterat
     with contextlib.ExitStack() as stack:
         stack.callback(LabUnderTest(cluster.directory).down)
         profile = "default" if on_defaults else "wan"
-        cluster.ctl(
-            "lab", "up", "--detach", "--systemd", "--profile", profile, "--state-size", size
-        )
+        options = ("--servers", str(len(cluster.servers)), "--state-size", size)
+        cluster.ctl("lab", "up", "--detach", "--systemd", "--profile", profile, *options)
+        cluster.handed_over = time.monotonic()
         cluster.log.path.touch()
         try:
             if not on_defaults:
@@ -111,7 +111,7 @@ def _collect(cluster: Cluster, folder: Path) -> None:
     for name in (cluster.log.path.name, "specs.yaml", "client.log"):
         with contextlib.suppress(FileNotFoundError):
             shutil.copy(cluster.shared / name, folder)
-    for server in SERVERS:
+    for server in cluster.servers:
         own = cluster.plan.node_directory(server)
         shutil.copy(own / "power-history.jsonl", folder / f"{server}.power.jsonl")
         shutil.copytree(own / "log", folder / f"{server}.logs", dirs_exist_ok=True)

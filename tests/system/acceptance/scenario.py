@@ -18,12 +18,13 @@ from tests.support.lab.lab_under_test import SOURCE
 from tests.system.acceptance.cluster import PAIR, Cluster, Failed
 from tests.system.acceptance.columns import COLUMNS, HARMLESS, HISTORY
 from tests.system.acceptance.installation import running
+from tests.system.acceptance.pair_columns import PAIR_COLUMNS
 from tests.system.acceptance.rolling_upgrade import rolling_upgrade, unpack_release
 from tests.system.acceptance.rows import ROWS
 from tests.system.acceptance.site_columns import SITE_COLUMNS
 
 UPGRADE = "rolling-upgrade"
-EVENTS = {**COLUMNS, **SITE_COLUMNS, **HISTORY, UPGRADE: rolling_upgrade}
+EVENTS = {**COLUMNS, **SITE_COLUMNS, **PAIR_COLUMNS, **HISTORY, UPGRADE: rolling_upgrade}
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,14 +36,19 @@ class Scenario:
     columns: Sequence[str] = ()
     minutes: float = 0.0
     seed: int = 0
+    servers: int = 3
+    history: bool = True
 
 
-def random_steps(seed: int, rows: Sequence[str]) -> Iterator[tuple[str, str, list[str]]]:
+def random_steps(
+    seed: int, rows: Sequence[str], servers: int = 3
+) -> Iterator[tuple[str, str, list[str]]]:
     """Yield an event, its server, and the rows that move there first; the others stay."""
     dice = random.Random(seed)
+    events = sorted({*COLUMNS, *HISTORY, *(PAIR_COLUMNS if servers == 2 else ())})
     while True:
         gathered = [row for row in rows if dice.random() < 0.4]
-        yield dice.choice(sorted({*COLUMNS, *HISTORY})), dice.choice(PAIR), gathered
+        yield dice.choice(events), dice.choice(PAIR), gathered
 
 
 def run(scenario: Scenario, diagnostics: Path) -> None:
@@ -50,20 +56,21 @@ def run(scenario: Scenario, diagnostics: Path) -> None:
     with tempfile.TemporaryDirectory(prefix="acceptance-", dir="/tmp") as temporary:
         folder = Path(temporary)
         source = unpack_release(folder / "release") if UPGRADE in scenario.columns else SOURCE
-        cluster = Cluster(folder / "lab", [ROWS[name] for name in scenario.rows], source)
+        rows = [ROWS[name] for name in scenario.rows]
+        cluster = Cluster(folder / "lab", rows, source, scenario.servers)
         on_defaults = not SITE_COLUMNS.keys().isdisjoint(scenario.columns)
         with running(cluster, diagnostics, on_defaults=on_defaults):
             cluster.settle()
-            for event in HISTORY:
+            for event in HISTORY if scenario.history else ():
                 _step(cluster, event, "n1", ())
             for event in scenario.columns:
                 server = statistics.mode(map(cluster.owner, cluster.rows))
                 _step(cluster, event, server, scenario.rows)
             end = time.monotonic() + 60 * scenario.minutes
-            steps = random_steps(scenario.seed, scenario.rows)
+            steps = random_steps(scenario.seed, scenario.rows, scenario.servers)
             while time.monotonic() < end:
                 _step(cluster, *next(steps))
-            if cluster.mirrors and (scenario.minutes or scenario.columns[-1] != "move"):
+            if cluster.mirrors and (scenario.minutes or "move" not in scenario.columns[-1:]):
                 _read_secondaries(cluster)
 
 

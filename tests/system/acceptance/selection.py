@@ -21,6 +21,15 @@ TABLE = (
     Scenario("services", _SERVICES, tuple(COLUMNS)),
 )
 
+# Without a history, because the fence drills already take a minute.
+PAIR = Scenario(
+    "pair",
+    ("postgres",),
+    ("crash", "standby-crash", "partition", "reboot"),
+    servers=2,
+    history=False,
+)
+
 # Each row and each column at least once. Every row also meets a crash, as part of its history.
 DEFAULT = (
     Scenario(

@@ -4,7 +4,7 @@ from itertools import combinations
 
 from clusterctl.lab import faults, inside
 from tests.support.interruptions import interrupt
-from tests.system.acceptance.cluster import PAIR, SERVERS, Cluster, other
+from tests.system.acceptance.cluster import PAIR, Cluster, other
 from tests.system.acceptance.columns import Event, crash
 
 STALL_S = 2.0
@@ -32,7 +32,7 @@ def private_switch(cluster: Cluster, server: str) -> None:
     """The private switch dies, and later the owner."""
     with cluster.undisturbed():
         # Only between the servers: the observer reaches the store on this network.
-        pairs = combinations(SERVERS, 2)
+        pairs = combinations(cluster.servers, 2)
         faults.cut(cluster.plan, [faults.Cut(one, "private", peer) for one, peer in pairs])
         cluster.wait(lambda: _unnoticed(cluster, "private"))
         cluster.serves()

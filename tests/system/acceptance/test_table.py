@@ -1,5 +1,6 @@
 """The table is complete, and the runner reports what its jobs did."""
 
+import json
 import sys
 from itertools import islice
 from pathlib import Path
@@ -7,12 +8,15 @@ from pathlib import Path
 import pytest
 
 from clusterctl.recipes._answers import all_recipes
+from tests.system.acceptance.__main__ import choose, parse
 from tests.system.acceptance.cluster import Cluster
 from tests.system.acceptance.columns import COLUMNS
 from tests.system.acceptance.jobs import Job, run_all
+from tests.system.acceptance.pair_columns import PAIR_COLUMNS
 from tests.system.acceptance.rows import ROWS
 from tests.system.acceptance.scenario import random_steps
 from tests.system.acceptance.selection import DEFAULT, TABLE
+from tests.system.acceptance.site_columns import SITE_COLUMNS
 
 
 def test_each_recipe_has_a_row() -> None:
@@ -33,6 +37,23 @@ def test_the_default_covers_each_row_and_each_column() -> None:
 def test_the_table_has_every_cell() -> None:
     cells = {(row, column) for lab in TABLE for row in lab.rows for column in lab.columns}
     assert cells == {(row, column) for row in ROWS for column in COLUMNS}
+
+
+def test_a_pair_gets_the_whole_table_but_what_needs_a_third_server(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    labs = [json.loads(job.command[-1]) for job in choose(parse(["--table", "--servers", "2"]))]
+    assert {lab["servers"] for lab in labs} == {2}
+    cells = {(row, column) for lab in labs for row in lab["rows"] for column in lab["columns"]}
+    assert cells >= {(row, column) for row in ROWS for column in (*COLUMNS, *PAIR_COLUMNS)}
+    assert set(SITE_COLUMNS) - {column for _, column in cells} == {"plug"}
+    assert capsys.readouterr().out.startswith("SKIPPED plug on a pair: ")
+
+
+def test_a_column_for_pairs_is_refused_on_three_servers(capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit):
+        parse(["--column", "partition"])
+    assert "add --servers 2" in capsys.readouterr().err
 
 
 def test_the_seed_decides_the_sequence() -> None:
