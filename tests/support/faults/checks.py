@@ -18,6 +18,8 @@ FENCES = ("fence_confirmed", "fence_confirmed_by_person")
 PROOFS = (*FENCES, "group_released", "group_granted")
 FRESH_S = 2.0
 DOWN_S = 60.0
+SEPARATING = ("partition-halves", "partition-one", "partition-one-way", "lossy")
+"""Faults under which each server of a pair may find the other silent, and reach its BMC."""
 
 
 def overlaps(history: Iterable[Line]) -> list[str]:
@@ -271,6 +273,72 @@ def needless_ends(history: Iterable[Line]) -> list[str]:
     ]
 
 
+def not_survived(history: Iterable[Line]) -> list[str]:
+    """A fault that a pair must survive while it lasts, by itself or after `fence confirm`."""
+    return [
+        f"round {line.more['round']}: {line.more['kind']}: {line.more['what']}"
+        for line in told(history, "not_survived")
+    ]
+
+
+def acts_without_knowing(history: Iterable[Line]) -> list[str]:
+    """A group that started, or a server that was switched off, while only an operator could know
+    that this is safe."""
+    lines = list(history)
+    ends = {line.more["round"]: line.t for line in told(lines, "wait_ended")}
+    acts = [(up.t, f"{up.group} started on {up.server}") for up in witnessed(told(lines, "up"))]
+    offs = [line for line in told(lines, "power") if line.more["power"] == "off"]
+    acts += [(off.t, f"{off.server} was switched off") for off in offs]
+    return [
+        f"round {begun.more['round']}: {text} at {t:.3f}, during {begun.more['kind']}"
+        for begun in told(lines, "wait_begun")
+        for t, text in acts
+        if begun.t <= t < ends.get(begun.more["round"], inf)
+    ]
+
+
+def needless_help(history: Iterable[Line]) -> list[str]:
+    """An operator had to start a pair after a single fault. That is right only if the fault made
+    the servers lose each other, and both shots landed."""
+    lines = list(history)
+    complaints = []
+    for number, began, end in _spans(lines, "round_begun"):
+        faults = _faults_of(lines, number)
+        if len(faults) != 1 or faults[0].event == "fault_not_made":
+            continue
+        may_both_shoot = faults[0].more["kind"] in SEPARATING
+        complaints += [
+            f"round {number}: an operator had to switch on {' and '.join(line.more['servers'])}"
+            for line in told(lines, "pair_started")
+            if began <= line.t < end and not (may_both_shoot and line.more["both_off"])
+        ]
+    return complaints
+
+
+def fence_loops(history: Iterable[Line]) -> list[str]:
+    """A server that went down again and again. Each fault may end one boot, and a fence that was
+    under way when the fault was healed may end one more."""
+    lines = list(history)
+    powers = sorted(told(lines, "power"), key=lambda line: line.t)
+    ended = [
+        after
+        for server in {line.server for line in powers}
+        for before, after in pairwise([None, *(each for each in powers if each.server == server)])
+        if after and after.more["power"] != "on" and (not before or before.more["power"] == "on")
+    ]
+    return [
+        f"round {number}: {server} went down {times} times"
+        for number, began, end in _spans(lines, "round_begun")
+        for server, times in Counter(e.server for e in ended if began <= e.t < end).items()
+        if times > len(_faults_of(lines, number)) + 1
+    ]
+
+
+def _faults_of(history: Sequence[Line], number: int) -> list[Line]:
+    faults = told(history, "fault", "fault_not_made")
+    return [line for line in faults if line.more["round"] == number]
+
+
 def _spans(history: Sequence[Line], event: str) -> list[tuple[int, float, float]]:
     """Each round's number, when this event of it was, and when the next round began."""
     begun = sorted(line.t for line in told(history, "round_begun"))
@@ -303,6 +371,17 @@ CHECKS: dict[str, Callable[[Sequence[Line]], list[str]]] = {
     "no program ends for nothing": needless_ends,
     "no traceback in any log": tracebacks,
 }
+PAIR_CHECKS: dict[str, Callable[[Sequence[Line]], list[str]]] = {
+    "one server runs all groups while the other is away": not_survived,
+    "a server that cannot know waits for an operator": acts_without_knowing,
+    "a single fault needs no power button, unless both shots land": needless_help,
+    "no fence loop": fence_loops,
+}
+
+
+def checks_of(history: Sequence[Line]) -> dict[str, Callable[[Sequence[Line]], list[str]]]:
+    is_pair = any(line.more.get("servers") == 2 for line in told(history, "round_begun"))
+    return CHECKS | PAIR_CHECKS if is_pair else CHECKS
 
 
 def complaints(history: Sequence[Line]) -> list[str]:
@@ -317,4 +396,5 @@ def complaints(history: Sequence[Line]) -> list[str]:
 
 def violations(history: Sequence[Line]) -> list[str]:
     """Everything that must hold of the history of a campaign."""
-    return [f"{name}: {text}" for name, check in CHECKS.items() for text in check(history)]
+    every = checks_of(history).items()
+    return [f"{name}: {text}" for name, check in every for text in check(history)]

@@ -58,6 +58,9 @@ def main(arguments: Sequence[str]) -> int:
         return 2
     chosen = [each for each in kinds.values() if each.names & set(options.fault)]
     chosen = chosen or list(kinds.values())
+    if not any(each.fits(options.servers) for each in chosen):
+        print(f"none of these faults can be made on {options.servers} servers", file=sys.stderr)
+        return 2
     if options.single:
         plan = rounds(options.seed, chosen, options.servers, combined=0.0)
     else:
@@ -175,7 +178,7 @@ def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="make faults", description=__doc__)
     parser.add_argument("--minutes", type=float, default=10.0)
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--servers", type=int, default=3, choices=range(3, 10))
+    parser.add_argument("--servers", type=int, default=3, choices=range(2, 10))
     text = "only this kind, or family of kinds (everyday, …)"
     parser.add_argument("--fault", action="append", default=[], metavar="NAME", help=text)
     parser.add_argument("--single", action="store_true", help="one fault at a time")

@@ -17,6 +17,8 @@ from tests.support.faults.cluster_under_test import ClusterUnderTest
 from tests.support.lab.lab_under_test import SOURCE
 
 TTL_S = 10.0
+PATIENCE_S = 90.0
+PAIR_REPORT = "/run/clusterctl/pair/report.json"
 ASK = ("--timeout", "2s")
 ETCDCTL_TIMEOUT_S = 20.0
 
@@ -40,6 +42,10 @@ class Bed:
     @property
     def majority(self) -> int:
         return len(self.servers) // 2 + 1
+
+    @property
+    def is_pair(self) -> bool:
+        return len(self.servers) == 2
 
     # -- who is who ----------------------------------------------------------------------------
 
@@ -107,6 +113,16 @@ class Bed:
 
     def running(self, server: str) -> bool:
         return power.read(self.plan.node_directory(server)).running
+
+    def all_off(self) -> bool:
+        lab = self.plan
+        return not any(power.read(lab.node_directory(server)).on for server in self.servers)
+
+    def waits_for_peer(self, server: str) -> bool:
+        """Whether this server of a pair tells its operator that it may be stale."""
+        answer = self.cluster.break_("exec", server, "--", "cat", PAIR_REPORT, check=False)
+        report = {} if answer.status else json.loads(json.loads(answer.out)["stdout"])
+        return bool(report.get("condition") == "not-current")
 
     def paused(self, server: str) -> bool:
         return bool(self.cluster.lab_server(server)["state"] == "paused")

@@ -18,11 +18,11 @@ from tests.support.faults import checks, witness
 from tests.support.faults.cluster_under_test import ClusterUnderTest
 from tests.support.faults.history import MACHINE, Line
 from tests.system.faults import collecting
-from tests.system.faults.bed import Bed
+from tests.system.faults.bed import PATIENCE_S, Bed
 from tests.system.faults.clients import JOIN_S, SpecClient, read_back
 from tests.system.faults.collecting import Tail, note
 from tests.system.faults.kinds.kind import Fault, Kind
-from tests.system.faults.schedule import Planned, Round
+from tests.system.faults.schedule import Round
 
 STATE_MIB = 320  # etcd sets 128 MiB aside for its log
 GROUPS = {"web": "10.77.2.100", "mail": "10.77.2.101", "files": "10.77.2.102"}
@@ -37,7 +37,6 @@ metadata: {{name: {name}-lives}}
 spec: {{type: custom, target: group/{name}, command: ["true"], interval: 2s, timeout: 10s}}
 """
 CLIENTS = ("clients-x", "clients-y")
-PATIENCE_S = 90.0
 LOOK_EVERY_S = 0.5
 WELL_LOOKS = 4  # a fence that is late comes within a moment
 READ_TRIES = 10
@@ -117,7 +116,7 @@ class Campaign:
         words = " + ".join(f"{each.kind} {each.hold_s:.1f}s" for each in planned.faults)
         self._say(f"round {planned.number}: {words}" + (" + move" if planned.move_s else ""))
         self._judged = [self._judged[1], len(self.cluster.whole_history())]
-        self.write(note("round_begun", round=planned.number))
+        self.write(note("round_begun", round=planned.number, servers=len(self.bed.servers)))
         self._do(planned)
         self.write(note("all_healed", round=planned.number))
         healed = time.monotonic()
@@ -142,7 +141,7 @@ class Campaign:
         steps: list[_Step] = []
         began = time.monotonic()
         for index, each in enumerate(planned.faults):
-            action = self._injection(steps, planned.number, index, each)
+            action = self._injection(steps, planned, index)
             steps.append(_Step(began + each.begin_s, index, action))
         if planned.move_s is not None:
             seed = planned.faults[0].seed
@@ -154,11 +153,12 @@ class Campaign:
             time.sleep(max(0.0, step.at - time.monotonic()))
             step.do()
 
-    def _injection(
-        self, steps: list[_Step], number: int, index: int, planned: Planned
-    ) -> Callable[[], None]:
+    def _injection(self, steps: list[_Step], whole: Round, index: int) -> Callable[[], None]:
         """Makes the fault, notes it, and adds the step that heals it."""
-        of = {"round": number, "index": index, "kind": planned.kind}
+        planned = whole.faults[index]
+        of = {"round": whole.number, "index": index, "kind": planned.kind}
+        is_single = len(whole.faults) == 1 and whole.move_s is None
+        is_survived = self.bed.is_pair and is_single and self._kinds[planned.kind].survived
 
         def inject() -> None:
             began = note("fault", **of)
@@ -178,9 +178,15 @@ class Campaign:
             if fault.blocked:
                 known["blocked"] = fault.blocked
             self.write(replace(began, more={**began.more, **known}))
+            if fault.waits:
+                self.write(note("wait_begun", **of))
             steps.append(_Step(time.monotonic() + planned.hold_s, index, lambda: heal(fault)))
 
         def heal(fault: Fault) -> None:
+            if fault.waits:
+                self.write(note("wait_ended", **of))
+            if (is_survived or fault.remedy) and (what := self._not_survived(fault)):
+                self.write(note("not_survived", **of, what=what))
             try:
                 fault.heal()
             except (AssertionError, OSError, subprocess.SubprocessError) as error:
@@ -189,6 +195,22 @@ class Campaign:
             self.write(note("healed", **of))
 
         return inject
+
+    def _not_survived(self, fault: Fault) -> str:
+        """Which groups do not run although the fault is one that a pair survives."""
+        try:
+            if fault.remedy:
+                fault.remedy()
+        except AssertionError as error:
+            return str(error)[:600]
+        began = time.monotonic()
+        while silent := [name for name in GROUPS if self._last_beat(name) < began]:
+            if self.bed.all_off():
+                break  # `needless_help` judges that
+            if time.monotonic() > began + PATIENCE_S:
+                return f"silent for {PATIENCE_S:.0f} s: {', '.join(silent)}"
+            time.sleep(LOOK_EVERY_S)
+        return ""
 
     def _mover(self, number: int, seed: str) -> Callable[[], None]:
         def move() -> None:
@@ -217,6 +239,8 @@ class Campaign:
                 return what
             if what:
                 self._switch_on_idle_ones()
+            if what and self.bed.is_pair:
+                self._start_the_pair()
             time.sleep(LOOK_EVERY_S)
 
     def _switch_on_idle_ones(self) -> None:
@@ -228,6 +252,16 @@ class Campaign:
             if idle and not self.bed.running(name):
                 self.write(note("helped", server=name, why="; ".join(each["reasons"])))
                 self.bed.power_on(name)
+
+    def _start_the_pair(self) -> None:
+        """Nobody else can switch on a server whose peer is down too, or may be stale."""
+        bed = self.bed
+        down = [name for name in bed.servers if not bed.running(name)]
+        if down and all(map(bed.waits_for_peer, bed.others(*down))):
+            self._say(f"  an operator switches on {' and '.join(down)}")
+            self.write(note("pair_started", servers=down, both_off=bed.all_off()))
+            for name in down:
+                bed.power_on(name)
 
     def _not_well(self, members: set[str]) -> str:
         status = self.bed.status()
@@ -249,6 +283,10 @@ class Campaign:
         members |= {each["server"] for each in answering if each["reachable"]}
         missing = [each["server"] for each in answering if each["server"] not in members]
         found += [f"etcd of {server} does not answer" for server in missing]
+        if not found and self.bed.is_pair:
+            words = ("wait", f"cluster/{self.bed.plan.name}", "--for", "protected")
+            answer = self.cluster.ctl(*words, "--timeout", "2s", check=False)
+            found += [f"the pair is not protected: {answer.err.strip()}"] * bool(answer.status)
         return ", ".join(found)
 
     def _last_beat(self, group: str) -> float:

@@ -22,7 +22,7 @@ class About:
 
 def write(about: About, history: Sequence[Line]) -> str:
     """The whole page."""
-    judged = {name: check(history) for name, check in checks.CHECKS.items()}
+    judged = {name: check(history) for name, check in checks.checks_of(history).items()}
     paid = recovery.toll(history)
     return "\n".join(
         [
@@ -58,6 +58,10 @@ def _head(
         times = "Once" if helped == 1 else f"{helped} times"
         yield f"{times} a server that owned nothing stayed off after faults: that is shown and"
         yield "left to a person; the campaign switched it on."
+    if started := told(history, "pair_started"):
+        both = sum(line.more["both_off"] for line in started)
+        yield f"Times that the pair waited for an operator's power button: {len(started)}; with"
+        yield f"both servers off: {both}."
     if about.picture:
         yield ""
         yield f"![Who ran what, what was broken, what was away]({about.picture})"

@@ -38,7 +38,7 @@ def rounds(
     between (`combined`: their share) two kinds come together, out of a deck of their own, or one of
     them and a move."""
     rng = random.Random(f"{seed}/{servers}")
-    usable = [kind for kind in kinds if kind.needs <= servers]
+    usable = [kind for kind in kinds if kind.fits(servers)]
     social = [kind for kind in usable if not kind.alone]
     single, together = _Deck(usable, rng), _Deck(social, rng)
     for number in itertools.count(1):

@@ -62,7 +62,7 @@ def test_a_seed_decides_the_schedule() -> None:
     combined = [each for each in first if len(each.faults) > 1 or each.move_s is not None]
     assert 20 < len(combined) < 60
     alone = Counter(each.faults[0].kind for each in first if each not in combined)
-    assert set(alone) == {kind.name for kind in KINDS}
+    assert set(alone) == {kind.name for kind in KINDS if not kind.pair_only}
     assert max(alone.values()) - min(alone.values()) <= 1, "every kind as often as every other"
     assert all(0.0 < fault.hold_s <= 30.0 for each in first for fault in each.faults)
 

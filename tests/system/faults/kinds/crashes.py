@@ -53,7 +53,7 @@ def programs(bed: Bed, rng: random.Random) -> Fault:
     return Fault((server,), _nothing, server)
 
 
-@kind("crash", "a server dies; its BMC still says on", (2.0, 12.0))
+@kind("crash", "a server dies; its BMC still says on", (2.0, 12.0), survived=True)
 def crash(bed: Bed, rng: random.Random) -> Fault:
     server = bed.pick(rng)
     bed.crash(server)

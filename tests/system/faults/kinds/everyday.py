@@ -71,7 +71,12 @@ def dependency(bed: Bed, rng: random.Random) -> Fault:
     return Fault(bed.servers, lambda: switch.unlink(missing_ok=True), group, blocked)
 
 
-@kind("switched-off", "somebody switches a server off; its BMC lives and says so", (2, 12))
+@kind(
+    "switched-off",
+    "somebody switches a server off; its BMC lives and says so",
+    (2, 12),
+    survived=True,
+)
 def switched_off(bed: Bed, rng: random.Random) -> Fault:
     return _switch_off(bed, bed.pick(rng))
 

@@ -15,12 +15,17 @@ Heal = Callable[[], None]
 class Fault:
     """A fault in force. `targets` are the servers that it hits; `heal` takes it back and may be
     called when they were switched off and on meanwhile. `blocked`: why a group of a target may
-    have to wait until then, because no proof is to be had before."""
+    have to wait until then, because no proof is to be had before.
+
+    `waits`: the cluster must start nothing and switch nobody off while it is in force. `remedy` is
+    the operator's command that ends that wait; all groups must then run before it is healed."""
 
     targets: tuple[str, ...]
     heal: Heal
     detail: str = ""
     blocked: str = ""
+    waits: bool = False
+    remedy: Callable[[], None] | None = None
 
 
 Inject = Callable[[Bed, random.Random], Fault]
@@ -30,16 +35,23 @@ Inject = Callable[[Bed, random.Random], Fault]
 class Kind:
     """`hold_s`: shortest and longest time in force. `needs`: servers that the lab must have.
     `alone`: not together with another fault, because it leaves too little or makes it moot.
-    `spares`: by itself it is no reason to switch off any server; `serves`: nor to end a program."""
+    `spares`: by itself it is no reason to switch off any server; `serves`: nor to end a program.
+    `pair_only`: made only on two servers. `survived`: if it comes alone, a pair must run all groups
+    again before it is healed."""
 
     name: str
     text: str
     hold_s: tuple[float, float]
     inject: Inject
-    needs: int = 3
+    needs: int = 2
     alone: bool = False
     spares: bool = False
     serves: bool = False
+    pair_only: bool = False
+    survived: bool = False
+
+    def fits(self, servers: int) -> bool:
+        return servers == 2 if self.pair_only else self.needs <= servers
 
     @property
     def family(self) -> str:
@@ -65,17 +77,19 @@ def kind(
     text: str,
     hold_s: tuple[float, float],
     *,
-    needs: int = 3,
+    needs: int = 2,
     alone: bool = False,
     spares: bool = False,
     serves: bool = False,
+    pair_only: bool = False,
+    survived: bool = False,
 ) -> Callable[[Inject], Inject]:
     """Register the decorated function under a name; a name taken is a mistake."""
 
     def register(inject: Inject) -> Inject:
         assert name not in _REGISTRY.kinds, f"two kinds of fault are called {name}"
-        spares_all = (spares or serves, serves)
-        _REGISTRY.kinds[name] = Kind(name, text, hold_s, inject, needs, alone, *spares_all)
+        flags = (spares or serves, serves, pair_only, survived)
+        _REGISTRY.kinds[name] = Kind(name, text, hold_s, inject, needs, alone, *flags)
         return inject
 
     return register

@@ -20,7 +20,7 @@ def _cut(
     return Fault(targets, lambda: bed.uncut(handle), detail, blocked)
 
 
-@kind("partition-halves", "two parts that hear nothing of each other", HOLD_S)
+@kind("partition-halves", "two parts that hear nothing of each other", HOLD_S, survived=True)
 def halves(bed: Bed, rng: random.Random) -> Fault:
     """Half of the times the smaller part reaches no BMC either."""
     names = rng.sample(bed.servers, len(bed.servers))
@@ -32,13 +32,13 @@ def halves(bed: Bed, rng: random.Random) -> Fault:
     return _cut(bed, tuple(small), cuts, f"{' '.join(small)} | {' '.join(large)}")
 
 
-@kind("partition-one", "one server is cut from all others", HOLD_S)
+@kind("partition-one", "one server is cut from all others", HOLD_S, survived=True)
 def one(bed: Bed, rng: random.Random) -> Fault:
     server = bed.pick(rng)
     return _cut(bed, (server,), [(server, "--network", "all")], server)
 
 
-@kind("partition-ring", "each server hears its neighbours only", HOLD_S)
+@kind("partition-ring", "each server hears its neighbours only", HOLD_S, needs=3)
 def ring(bed: Bed, rng: random.Random) -> Fault:
     """Of three servers one pair can not hear each other."""
     names = rng.sample(bed.servers, len(bed.servers))
@@ -79,7 +79,12 @@ def heartbeat(bed: Bed, rng: random.Random) -> Fault:
     return _cut(bed, targets, cuts, " ".join(targets))
 
 
-@kind("store-cut", "one server reaches no etcd but its own, all else arrives", (2.0, 25.0))
+@kind(
+    "store-cut",
+    "one server reaches no etcd but its own, all else arrives",
+    (2.0, 25.0),
+    survived=True,
+)
 def store(bed: Bed, rng: random.Random) -> Fault:
     server = bed.pick(rng)
     return _cut(bed, (server,), [(server, "--network", "all", "--only", "store")], server)
@@ -92,7 +97,12 @@ def lossy(bed: Bed, rng: random.Random) -> Fault:
     return _cut(bed, (server,), [words], f"{server} {loss} %")
 
 
-@kind("links-swizzled", "single links are cut one by one and heal in another order", (1.0, 8.0))
+@kind(
+    "links-swizzled",
+    "single links are cut one by one and heal in another order",
+    (1.0, 8.0),
+    needs=3,
+)
 def swizzled(bed: Bed, rng: random.Random) -> Fault:
     pairs = list(itertools.combinations(bed.servers, 2))
     chosen = rng.sample(pairs, rng.randint(1, len(pairs)))

@@ -47,7 +47,12 @@ def leader(bed: Bed, rng: random.Random) -> Fault:
     return stand_still(bed, bed.leader(), "etcd")
 
 
-@kind("server-paused", "a whole server stands still, as a paused virtual machine", HOLD_S)
+@kind(
+    "server-paused",
+    "a whole server stands still, as a paused virtual machine",
+    HOLD_S,
+    survived=True,
+)
 def server(bed: Bed, rng: random.Random) -> Fault:
     name = bed.pick(rng)
     return pause_server(bed, name)

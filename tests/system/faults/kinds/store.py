@@ -35,7 +35,7 @@ def _away(bed: Bed, servers: list[str], blocked: str = "") -> Fault:
     return Fault(tuple(servers), heal, " ".join(servers), blocked)
 
 
-@kind("member-lost", "an etcd member is away for a while", (2.0, 20.0))
+@kind("member-lost", "an etcd member is away for a while", (2.0, 20.0), survived=True)
 def member(bed: Bed, rng: random.Random) -> Fault:
     return _away(bed, [rng.choice((bed.leader(), rng.choice(bed.servers)))])
 
