@@ -1,8 +1,8 @@
 """`python -m tests.benchmarks [NAME…] [--profile P] [--runs 5] [--soak MINUTES] [--page]`.
 
-Each benchmark runs in a lab of three servers with TLS, but for the engines of `mirror`. Outages
-are what a client sees that asks the floating address every 5 ms. Every run is printed as one JSON
-line, with the machine's load, as soon as it is over; at the end come the tables.
+Each benchmark runs in a lab of three servers with TLS, but for `pair` and the engines of `mirror`.
+Outages are what a client sees that asks the floating address every 5 ms. Every run is printed as
+one JSON line, with the machine's load, as soon as it is over; at the end come the tables.
 """
 
 import argparse
@@ -31,6 +31,7 @@ from tests.benchmarks import (
     mixed,
     monitors,
     page,
+    pair,
     peers,
     place,
     report,
@@ -52,6 +53,7 @@ BY_NAME = {
     "migration-libvirt": lambda runs: migration.measure(runs, libvirt=True),
     "mirror-engines": mirror_engines.measure,
     "mixed": lambda _: mixed.measure(),
+    "pair": pair.measure,
     "stalls": lambda _: tolerance.measure("default"),
     "stalls-virtual": lambda _: tolerance.measure("virtual"),
 }

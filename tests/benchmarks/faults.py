@@ -34,7 +34,7 @@ SERVICE = "launch and the service's start"
 async def crash(cluster: Observer, client: Client, button: str = "crash") -> Run:
     """The owner's server; neither the store's leader nor the coordinator."""
     coordinator = await _coordinator(cluster)
-    victim = next(s for s in (await _owner(cluster), *place.SERVERS) if s != coordinator)
+    victim = next(s for s in (await owner_of(cluster), *place.SERVERS) if s != coordinator)
     return await _crash(cluster, client, victim, coordinator, button)
 
 
@@ -45,7 +45,11 @@ async def power_loss(cluster: Observer, client: Client) -> Run:
 
 async def cable(cluster: Observer, client: Client) -> Run:
     """The owner's cable to the clients."""
-    lab, owner, told = plan.load(cluster.lab.directory), await _owner(cluster), await _before()
+    lab, owner, told = (
+        plan.load(cluster.lab.directory),
+        await owner_of(cluster),
+        await machine_before(),
+    )
     seen, began = len(client.outages), time.time()
     faults.cut(lab, [faults.Cut(owner, "public")])
     try:
@@ -86,10 +90,10 @@ async def _crash(
 ) -> Run:
     await cluster.leader()
     await cluster.store.move_leader(head, timeout_s=5.0)
-    if await _owner(cluster) != victim:
+    if await owner_of(cluster) != victim:
         await _command(cluster, "move", "web", "--to", victim)
     boot = (await cluster.records()).sessions[victim].boot_id
-    told = await _before()
+    told = await machine_before()
     roles = {"leader": await cluster.leader(), "coordinator": await _coordinator(cluster)}
     if set(roles.values()) != {head}:
         told["roles"] = {role: server == victim for role, server in roles.items()}
@@ -116,11 +120,11 @@ async def _crash(
             "reading it again, and probe of the address": ("fence_executed", about),
             **TAKEOVER,
         }
-    events = [*await cluster.events(began, "group_online"), *_power_events(cluster.lab, victim)]
+    events = [*await cluster.events(began, "group_online"), *power_events(cluster.lab, victim)]
     return _run(outage, events, parts, SERVICE) | told
 
 
-def _power_events(lab: Lab, server: str) -> list[EventRecord]:
+def power_events(lab: Lab, server: str) -> list[EventRecord]:
     history = plan.load(lab.directory).node_directory(server) / "power-history.jsonl"
     return [
         EventRecord(id="", name=f"power_{line['power']}", server=server, at_wall=line["wall"])
@@ -131,7 +135,7 @@ def _power_events(lab: Lab, server: str) -> list[EventRecord]:
 async def kill_service(cluster: Observer, client: Client) -> Run:
     """SIGKILL to the program."""
     record = "/run/clusterctl/runners/web-server/runner.json"
-    text = place.run_on(cluster.lab, await _owner(cluster), "cat", record)
+    text = place.run_on(cluster.lab, await owner_of(cluster), "cat", record)
     kill = ("kill", "-9", str(json.loads(text)["main"]["pid"]))
     return await _in_place(cluster, client, kill, NOTICE, SERVICE)
 
@@ -146,7 +150,7 @@ async def delete_address(cluster: Observer, client: Client) -> Run:
 async def _in_place(
     cluster: Observer, client: Client, command: Sequence[str], parts: Parts, rest: str
 ) -> Run:
-    owner, told = await _owner(cluster), await _before()
+    owner, told = await owner_of(cluster), await machine_before()
     seen, began = len(client.outages), time.time()
     place.run_on(cluster.lab, owner, *command)
     await asyncio.sleep(WINDOW_S)
@@ -158,7 +162,7 @@ async def _in_place(
 
 async def move(cluster: Observer, client: Client) -> Run:
     """The group to another server, as an operator asks."""
-    told = await _before()
+    told = await machine_before()
     seen, began = len(client.outages), time.time()
     await _command(cluster, "move", "web")
     outage = await client.next_outage(seen)
@@ -196,7 +200,7 @@ def divide(
     return {part: round(seconds * 1000, 1) for part, seconds in spent.items()}
 
 
-async def _before() -> Run:
+async def machine_before() -> Run:
     busy = await asyncio.to_thread(machine.busy_percent, place.QUIET_S)
     return {"busy_percent": busy, "load": machine.load()}
 
@@ -213,7 +217,7 @@ async def _command(cluster: Observer, *words: str) -> None:
     await asyncio.to_thread(cluster.lab.clusterctl, *words)
 
 
-async def _owner(cluster: Observer) -> str:
+async def owner_of(cluster: Observer) -> str:
     return (await cluster.records(lambda r: r.groups["web"].owner)).groups["web"].owner or ""
 
 

@@ -39,7 +39,7 @@ logging {
 }
 quorum {
   provider: corosync_votequorum
-}
+%s}
 nodelist {
 %s}
 """
@@ -53,7 +53,8 @@ corosync && setsid -f pacemakerd"""
 def start(lab: Lab, server: str, *, tuned: bool) -> None:
     servers = plan.load(lab.directory).servers
     nodes = "".join(NODE % (s.name, s.number, s.addresses["private"]) for s in servers)
-    place.run_on(lab, server, "sh", "-c", START, COROSYNC % (TUNING * tuned, nodes))
+    quorum = "  two_node: 1\n" if len(servers) == 2 else ""
+    place.run_on(lab, server, "sh", "-c", START, COROSYNC % (TUNING * tuned, quorum, nodes))
 
 
 def configure(lab: Lab, *, tuned: bool) -> None:
@@ -63,7 +64,7 @@ def configure(lab: Lab, *, tuned: bool) -> None:
 
 def settle(lab: Lab) -> None:
     """Wait until all servers are online and nothing is left to do."""
-    online = f"Online: [ {' '.join(place.SERVERS)} ]"
+    online = f"Online: [ {' '.join(place.servers_of(lab))} ]"
     _until(lab, "sh", "-c", 'crm_mon -1 | grep -F "$0"', online)
     _until(lab, "crm_resource", "--wait", "--timeout=10s")
 

@@ -20,6 +20,15 @@ MEANINGS = {
     "The victim may be its DC. Needs `pacemaker`, `pacemaker-cli-utils` and `fence-agents`.",
     "pacemaker-default": "The same with the default timings of corosync and the fence agent.",
     "pacemaker-idle": "Its processes on each server, with one group and no monitors.",
+    "pair-crash": "The owner's server crashes in a pair. The survivor has fewer groups, so it also "
+    "waits for `fenceDelay`.",
+    "pair-crash-to-pacemaker": "The same runs, against their second goal.",
+    "crash-of-three": "`crash`, measured in the same run as the pair.",
+    "pacemaker-two-node": "As `pacemaker-default`, on two servers with corosync's `two_node`.",
+    "pair-writable": "From the survivor's `fence_executed` to the event of its first commit.",
+    "pair-protected": "From the returning server's `agent_started` until the pair is protected, "
+    "which is polled every 0.2 s.",
+    "pair-idle-log": "What the logs of both servers grow by while the spare sleeps, from 20 s.",
     "kill": "The service is killed.",
     "address": "The floating address is deleted by hand.",
     "move": "A planned move.",
@@ -58,9 +67,10 @@ INTRODUCTION = """# Benchmarks
 measured with `--keep`, and has a section with its own machine and load. All runs are in
 [kept](kept). Mirrors also have [their own page](mirror-benchmarks.md).
 
-A lab has three servers with TLS on one machine. An outage is the time between two answers to a
-client that asks every 5 ms. Parts are medians, so they need not add up. The BMC is simulated, and
-switches off within milliseconds unless the benchmark says otherwise."""
+A lab has three servers with TLS on one machine; `make bench ARGS=pair` compares two servers with
+three, and with two-node Pacemaker. An outage is the time between two answers to a client that asks
+every 5 ms. Parts are medians, so they need not add up. The BMC is simulated, and switches off
+within milliseconds unless the benchmark says otherwise."""
 
 
 def text(measurements: Mapping[str, kept.Measurement]) -> str:

@@ -42,6 +42,20 @@ def measure(runs: int) -> Iterator[dict[str, Any]]:
             yield from _pacemaker(lab, runs, tuned=True)
 
 
+def two_node_pacemaker(runs: int) -> Iterator[dict[str, Any]]:
+    """Measure Pacemaker on two servers, with its defaults and corosync's `two_node`."""
+    if not _installed(*pacemaker.PROGRAMS):
+        return
+    start = partial(pacemaker.start, tuned=False)
+    with place.lab_of("default", "", "--bare", servers=2) as lab:
+        for server in place.servers_of(lab):
+            start(lab, server)
+        pacemaker.configure(lab, tuned=False)
+        pacemaker.settle(lab)
+        outages = asyncio.run(_crashes(lab, runs, start, pacemaker.settle))
+    yield from ({"benchmark": "pacemaker-two-node", "value": ms} for ms in outages)
+
+
 def _pacemaker(lab: Lab, runs: int, *, tuned: bool) -> Iterator[dict[str, Any]]:
     start = partial(pacemaker.start, tuned=tuned)
     for server in place.SERVERS:
@@ -76,7 +90,9 @@ setsid -f {service} && keepalived --vrrp -f /run/keepalived.conf"""
 
 
 def _holder(lab: Lab) -> str:
-    return next(s for s in place.SERVERS if ADDRESS in place.run_on(lab, s, "ip", "address"))
+    return next(
+        s for s in place.servers_of(lab) if ADDRESS in place.run_on(lab, s, "ip", "address")
+    )
 
 
 async def _crashes(

@@ -7,7 +7,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -21,6 +21,7 @@ from reconciler.adapters.etcd import EtcdStore, TlsFiles
 SERVICE = Path(__file__).with_name("service.py")
 SERVERS = ("n1", "n2", "n3")
 QUIET_S = 1.0
+UP_S = 400.0
 START_RUNS = 7
 
 
@@ -48,13 +49,13 @@ def own_start_ms() -> float:
     return round(statistics.median(times), 1)
 
 
-def web_specs() -> str:
+def web_specs(servers: Sequence[str] = SERVERS) -> str:
     """The measured group, and one group that stays on each server: no server is without groups, so
     the store's leader stays where a benchmark puts it."""
     web = f"""apiVersion: clusterctl/v1
 kind: Group
 metadata: {{name: web}}
-spec: {{servers: [n1, n2, n3], restarts: {{max: 100, window: 1h}}}}
+spec: {{servers: [{", ".join(servers)}], restarts: {{max: 100, window: 1h}}}}
 ---
 apiVersion: clusterctl/v1
 kind: Resource
@@ -70,7 +71,7 @@ spec:
   command: {json.dumps(service_command(ADDRESS, PORT))}
   startedWhen: {{port: {PORT}, address: {ADDRESS}}}
 """
-    return web + "".join(_pinned(server) for server in SERVERS)
+    return web + "".join(_pinned(server) for server in servers)
 
 
 def _pinned(server: str) -> str:
@@ -88,17 +89,22 @@ spec: {{group: on-{server}, type: application, command: [sleep, infinity]}}
 
 
 @contextmanager
-def lab_of(profile: str, specs: str, *options: str) -> Iterator[Lab]:
-    """A fresh lab of three servers with these specs applied; gone at the end."""
+def lab_of(profile: str, specs: str, *options: str, servers: int = len(SERVERS)) -> Iterator[Lab]:
+    """A fresh lab with these specs applied; gone at the end."""
     lab = Lab(Path(tempfile.mkdtemp(prefix="clusterctl-bench-")))
     try:
-        lab.lab("up", "--servers", "3", "--profile", profile, "--detach", *options)
+        words = ("--servers", str(servers), "--profile", profile, "--detach", *options)
+        lab.lab("up", *words, timeout_s=UP_S)
         if specs:
             apply(lab, specs)
         yield lab
     finally:
         if (lab.directory / "lab.json").exists():
             lab.lab("down")
+
+
+def servers_of(lab: Lab) -> list[str]:
+    return [server.name for server in plan.load(lab.directory).servers]
 
 
 def apply(lab: Lab, specs: str) -> None:
@@ -114,7 +120,7 @@ def status(lab: Lab) -> dict[str, Any]:
 
 def settle(lab: Lab, *groups: str) -> None:
     """Everything online and quiet before the next fault."""
-    lab.wait_servers(len(SERVERS))
+    lab.wait_servers(len(servers_of(lab)))
     for group in groups:
         wait_online(lab, group)
 

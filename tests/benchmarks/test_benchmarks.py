@@ -8,7 +8,7 @@ import pytest
 
 from clusterctl.lab.demo.story import Outage
 from reconciler.decide.records import EventRecord
-from tests.benchmarks import faults, growth, kept, many_peers, page, report, soak, stalls
+from tests.benchmarks import faults, growth, kept, many_peers, page, pair, report, soak, stalls
 from tests.benchmarks.__main__ import ALL, main
 from tests.benchmarks.machine import Machine
 from tests.support.lab.lab_under_test import missing
@@ -66,6 +66,27 @@ def test_the_parts_of_an_outage_add_up_to_it() -> None:
     assert spent == {"stop": 20, "grant": 30, "start": 50}
 
 
+def test_a_pair_is_judged_beside_three_servers_and_pacemaker() -> None:
+    crashes = {"pair-crash": 6000, "pair-crash-to-pacemaker": 6000}
+    fast, slow = ({"crash-of-three": n, "pacemaker-two-node": n + 8500} for n in (3499, 3500))
+    assert report.missed(runs_of(crashes | fast)) == list(crashes)
+    assert report.missed(runs_of(crashes | slow)) == []
+
+
+def test_the_store_is_writable_at_the_first_commit_after_the_successful_fence() -> None:
+    events = [
+        EventRecord(id="0", name=name, server="n2", at_wall=at, fields={"outcome": outcome})
+        for name, at, outcome in (
+            ("fence_executed", 5.0, "failed"),
+            ("fence_executed", 10.0, "confirmed-off"),
+            ("spare_vote_taken", 10.1, ""),
+            ("fence_confirmed", 10.5, "confirmed-off"),
+            ("group_granted", 10.6, ""),
+        )
+    ]
+    assert pair.writable_ms(events) == 500
+
+
 def test_one_suspicion_fails_the_soak() -> None:
     assert report.missed([run for n in (0, 0, 1) for run in runs_of({"soak": n})]) == ["soak"]
 
@@ -91,7 +112,7 @@ def test_the_benchmark_of_decisions_runs() -> None:
 @pytest.mark.integration
 @pytest.mark.timeout(900)
 @pytest.mark.skipif(bool(missing()), reason=missing() or "a lab can be made")
-@pytest.mark.parametrize("name", [*ALL, "mixed", "--soak=0.2"])
+@pytest.mark.parametrize("name", [*ALL, "mixed", "pair", "--soak=0.2"])
 def test_each_benchmark_runs_once(name: str, tmp_path: Path) -> None:
     program = {"peers": "keepalived", "mirror": "fio"}.get(name)
     if program and shutil.which(program) is None:
