@@ -207,9 +207,6 @@ class Cluster:
         self.serves()
         since = time.monotonic()
         self.wait(lambda: self._degradations(since))
-        if self.servers == PAIR:
-            timeout = f"{DEADLINE_S:.0f}s"
-            self.ctl("wait", "cluster/demo", "--for", "protected", "--timeout", timeout)
         self.serves()
 
     def _degradations(self, since: float) -> list[str]:
@@ -228,6 +225,8 @@ class Cluster:
         found += [f"{row.name} is not green" for row in self.rows if row.name not in green]
         members = status["store"]["members"]
         found += [f"no store on {one['server']}" for one in members if not one["reachable"]]
+        if self.servers == PAIR and status["pair"]["state"] != "protected":
+            found.append("the pair is not protected")
         return found and found + [f"{one['object']}: {one['text']}" for one in status["attention"]]
 
     def violations(self) -> list[str]:

@@ -283,10 +283,8 @@ class Campaign:
         members |= {each["server"] for each in answering if each["reachable"]}
         missing = [each["server"] for each in answering if each["server"] not in members]
         found += [f"etcd of {server} does not answer" for server in missing]
-        if not found and self.bed.is_pair:
-            words = ("wait", f"cluster/{self.bed.plan.name}", "--for", "protected")
-            answer = self.cluster.ctl(*words, "--timeout", "2s", check=False)
-            found += [f"the pair is not protected: {answer.err.strip()}"] * bool(answer.status)
+        if self.bed.is_pair and status["pair"]["state"] != "protected":
+            found.append(f"the pair is not protected: {status['pair']}")
         return ", ".join(found)
 
     def _last_beat(self, group: str) -> float:
