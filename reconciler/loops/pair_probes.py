@@ -66,6 +66,8 @@ class PairProbes:
         if not history.is_compared(view):
             if view.holder is None or view.hears_peer:
                 self._start("compare", USUAL_S, lambda: self._compare(peer))
+            else:
+                self._start("unheard", SELDOM_S, lambda: self._compare_unheard(peer))
         elif view.holder is not None and view.word is not None and view.word.ticket:
             self._start("current", USUAL_S, lambda: self._check_current(peer))
 
@@ -91,7 +93,7 @@ class PairProbes:
 
     def forget(self) -> None:
         """Drop results from before a take, or from another spare member."""
-        self._cancel("compare", "current")
+        self._cancel("compare", "unheard", "current")
         self._set(compared_at=NEVER, histories=Histories.UNKNOWN, peer_current_at=NEVER)
         self.forget_spare()
 
@@ -154,6 +156,11 @@ class PairProbes:
     async def _compare(self, addresses: Sequence[str]) -> None:
         began = self._state.clock.now()
         self._set(histories=await self._spare.compare(addresses), compared_at=began)
+
+    async def _compare_unheard(self, addresses: Sequence[str]) -> None:
+        """Look for a fork without heartbeats: etcd merges two stores as soon as they meet."""
+        if await self._spare.compare(addresses) is Histories.DIFFERENT:
+            self._set(histories=Histories.DIFFERENT)
 
     async def _check_current(self, addresses: Sequence[str]) -> None:
         began = self._state.clock.now()
