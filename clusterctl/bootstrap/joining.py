@@ -80,6 +80,7 @@ async def join(
     _refuse_other_cluster(layout, ca)
     if discard_store:
         restoring.set_aside(layout)
+        pair_remains.give_up_mirrors(layout)
         await pair_remains.set_aside(layout)
     etcd_member.require_free_ports(layout, addresses, ports)
     keys = {name: certificates.stored_key(layout, name) for name in ("server", "agent", "admin")}

@@ -3,6 +3,7 @@
 from datetime import UTC, datetime
 
 from clusterctl.host.layout import BootstrapError, Layout
+from reconciler.adapters.linux.mirror_checkpoints import end_all_lineages
 from reconciler.adapters.linux.pair_files import LinuxPairFiles
 from reconciler.adapters.linux.spare_process import SpareProcess
 from reconciler.files import sync_directory
@@ -15,6 +16,19 @@ def spare_paths(layout: Layout) -> SparePaths:
 
 def files(layout: Layout) -> LinuxPairFiles:
     return LinuxPairFiles(layout.state, spare_paths(layout).run)
+
+
+def give_up_mirrors(layout: Layout) -> None:
+    """Make the mirrors of a fork's losing server wait for `mirror discard` and a full copy.
+
+    If a server was restored from a snapshot, the bitmaps do not cover all blocks that differ.
+    Raises `BootstrapError`.
+    """
+    try:
+        if files(layout).fork() is not None:
+            end_all_lineages(layout.state / "mirrors")
+    except OSError as error:
+        raise BootstrapError(f"the mirrors of the fork cannot be given up: {error}") from error
 
 
 async def set_aside(layout: Layout) -> None:

@@ -23,6 +23,7 @@ from reconciler.adapters.linux.mirror_bindings import Binding
 from reconciler.files import replace_file
 
 _SECTORS_WRITTEN = 6
+_PREFIX_FILE = "checkpoint-prefix"
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +49,26 @@ def load(binding: Binding) -> Checkpoint | None:
 
 def was_reset(binding: Binding, published: Mapping[str, int]) -> bool:
     found = load(binding)
-    return found is not None and found.count < published.get(found.id, 0)
+    if found is None:
+        return False
+    return found.count < published.get(found.id, 0) or not found.id.startswith(_id_prefix())
+
+
+def end_all_lineages(directory: Path) -> None:
+    """Make every mirrored disk of this server count as reset. Its data stays as it is.
+
+    `directory` is the state directory of the mirrors.
+    """
+    directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+    replace_file(directory / _PREFIX_FILE, secrets.token_hex(4), durable=True)
+
+
+def _id_prefix() -> str:
+    """Return what the ids of all checkpoints since `end_all_lineages` begin with."""
+    try:
+        return Path(bindings.STATE_DIRECTORY, _PREFIX_FILE).read_text()
+    except FileNotFoundError:
+        return ""
 
 
 def retire(binding: Binding) -> None:
@@ -63,7 +83,7 @@ def advance(binding: Binding, published: Mapping[str, int]) -> Checkpoint:
     The counter stays at most one above the value in the store. So a counter that was rolled back
     cannot catch up before the rollback is noticed.
     """
-    found = load(binding) or Checkpoint(secrets.token_hex(8), 0, "")
+    found = load(binding) or Checkpoint(_id_prefix() + secrets.token_hex(8), 0, "")
     writes = _writes(binding.data)
     is_due = not found.count or writes not in ("", found.writes)
     if is_due and found.count == published.get(found.id, 0):

@@ -145,7 +145,9 @@ def not_current_advice(me: str, peer: str) -> Advice:
 def fork_advice(evidence: str, peer: str) -> Advice:
     text = (
         f"the pair has forked: {evidence}. All groups are stopped, and both copies of the data are "
-        f"kept. To keep this server's copy, power off {peer} and recover here"
+        f"kept. Choose the one to keep. To give up that of {peer}: power off {peer}, recover the "
+        "store on the other server and run `mirror promote` there; then start "
+        f"{peer}, run `cluster join --discard-store` on it, and `mirror discard`"
     )
     return Advice(text, _recover(peer))
 

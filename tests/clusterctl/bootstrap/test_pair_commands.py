@@ -109,6 +109,14 @@ async def test_the_files_of_a_former_pair_are_set_aside(layout: Layout) -> None:
     assert kept == {"holder.json", "fork.json", "data-a1"}
 
 
+async def test_only_the_loser_of_a_fork_gives_up_its_mirrors(layout: Layout) -> None:
+    pair_remains.give_up_mirrors(layout)
+    assert not list(layout.state.glob("mirrors/*"))
+    await pair_remains.files(layout).save_fork(Fork(member="a1", peer="n2", evidence="e"))
+    pair_remains.give_up_mirrors(layout)
+    assert [path.name for path in layout.state.glob("mirrors/*")] == ["checkpoint-prefix"]
+
+
 async def test_only_a_fork_allows_a_recovery_despite_a_quorum(
     layout: Layout, monkeypatch: pytest.MonkeyPatch
 ) -> None:

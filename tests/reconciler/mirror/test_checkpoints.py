@@ -87,6 +87,18 @@ async def test_a_snapshot_that_lacks_writes_ends_the_lineage(server: Server, wri
         assert await server.has_its_lineage() is not written
 
 
+@pytest.mark.parametrize("reboots", [False, True])
+async def test_the_loser_of_a_fork_loses_its_lineage_once(server: Server, reboots: bool) -> None:
+    data = (server.folder / "one").read_bytes()
+    mirror_checkpoints.end_all_lineages(server.folder)
+    if reboots:
+        server.boot()
+    assert not await server.has_its_lineage()
+    assert (server.folder / "one").read_bytes() == data
+    assert mirror_checkpoints.advance(server.binding, {}).count == 1
+    assert not mirror_checkpoints.was_reset(server.binding, {})
+
+
 async def test_reboots_and_a_new_store_keep_the_lineage(server: Server) -> None:
     for world in (server.world, World()):
         server.world = world
