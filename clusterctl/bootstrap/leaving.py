@@ -90,6 +90,7 @@ async def leave(
     for member in await admin.members():
         if member.name == server:
             await admin.remove(member.member_id)
+    await pair.forget_join(server)
     if server in names:
         tell(f"the server's etcd member was removed from the store; members left: {left}")
     status = Delete(f"{connection.keys.status}{server}/", prefix=True)

@@ -145,6 +145,11 @@ class PairChange:
                 return CHANGED
         return await self._finish()
 
+    async def forget_join(self, joiner: str) -> None:
+        """Let the pair be set up again at once, because this server has left."""
+        if (found := await self.read()) is not None and found.record.joining == joiner:
+            await self.write(found, found.record.model_copy(update={"joining": ""}))
+
     async def may_promote(self) -> bool:
         """Return False while there is a spare: a third voter would let writes bypass a server."""
         found = await self.read()
@@ -265,14 +270,14 @@ class PairSetup:
         if state != self._join[0]:
             self._join = state, self._now()
         is_abandoned = self._now() - self._join[1] >= ABANDONED_S
-        if found.record.joining and (is_abandoned or len(found.voters) != 2):
-            if not learners:
+        if not learners:
+            if is_abandoned or len(found.voters) != 2:
                 await self._change.write(found, found.record.model_copy(update={"joining": ""}))
-            elif is_abandoned and not learners[0].name and await self._may_add(found):
-                # A member that has started has data, and may only be slow to catch up.
-                await self._admin.remove(learners[0].member_id)
-                log.warning("the join of %s was abandoned, and is undone", found.record.joining)
-                self._join = (state[0], []), self._join[1]
+        elif is_abandoned and not learners[0].name and await self._may_add(found):
+            # A member that has started has data, and may only be slow to catch up.
+            await self._admin.remove(learners[0].member_id)
+            log.warning("a join was abandoned, so its store member was removed")
+            self._join = (state[0], []), self._join[1]
 
     async def _may_add(self, found: Situation) -> bool:
         life = found.records.store_life

@@ -85,6 +85,14 @@ async def test_no_server_leaves_a_forked_pair(pair: Pair) -> None:
     assert pair.state.revision == revision
 
 
+async def test_the_pair_returns_when_a_stuck_joiner_leaves(pair: Pair) -> None:
+    await pair.repeat(await pair.joiner(3))
+    pair.start_learner("n3")
+    pair.admin.remove_user = AsyncMock()  # type: ignore[attr-defined]
+    await leaving.leave(connection(pair), pair.admin, installed(), "n3", print)  # type: ignore[arg-type]
+    assert (await pair.settle()).is_paired
+
+
 async def test_a_backup_keeps_only_the_wish(pair: Pair, tmp_path: Path) -> None:
     saved = await backup.save(
         pair.store, KEYS, Layout(tmp_path), tmp_path / "b", {}, passwords=False
