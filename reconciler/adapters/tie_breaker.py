@@ -25,8 +25,9 @@ async def reaches_any(
         model = registry.monitor_model(str(fields["type"]))
         if model is None:
             return False
+        fields |= {"target": "server", "timing": "always", "timeout": TIMEOUT}
         try:
-            spec = model.model_validate({**fields, "target": "server", "timeout": TIMEOUT})
+            spec = model.model_validate(fields)
             found = await sample(Monitor(metadata=Metadata(name="tie-breaker"), spec=spec))
         except (ProbeUnavailable, ValueError):
             return False
