@@ -10,7 +10,7 @@ from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.facts import Exclusive, InOrder, Together
 from tests.support.simulator.faults import LAST_AT_S, Fault, carry_out, draw, end_all
 from tests.support.simulator.play import Outcome, play
-from tests.support.simulator.variants import Variant, variant_of
+from tests.support.simulator.variants import Variant, pair_variant_of, variant_of
 from tests.support.simulator.world import Violation
 
 CHAOS_S = LAST_AT_S
@@ -41,7 +41,8 @@ def run_seed(
         faults = draw(seed, cluster.names, cluster.groups) if schedule is None else schedule
         await story(cluster, faults)
 
-    return play(seed, told, servers, variant or variant_of(seed))
+    drawn = pair_variant_of(seed) if servers == 2 else variant_of(seed)
+    return play(seed, told, servers, variant or drawn)
 
 
 async def story(cluster: SimCluster, faults: tuple[Fault, ...]) -> None:
@@ -64,13 +65,15 @@ async def story(cluster: SimCluster, faults: tuple[Fault, ...]) -> None:
         if not chaos.done():
             continue
         chaos.result()
-        if not cluster.is_converged():
+        if not cluster.is_converged() or not cluster.is_protected():
             stable_since = None
         elif stable_since is None:
             stable_since = loop.now
         elif loop.now - stable_since >= STABLE_S and cluster.is_at_rest():
             break
     cluster.world.emit(cluster.end())
+    if not cluster.is_protected():
+        raise Violation("convergence: the servers of the pair are not both armed")
     if cluster.world.violations:
         raise Violation(cluster.world.violations[0])
 

@@ -21,6 +21,8 @@ from tests.support.simulator.ears import NETWORKS, path_of_heartbeats
 from tests.support.simulator.facts import Disk, End, Frozen, Powered, Pulse, Tick, Unkillable
 from tests.support.simulator.invariants.convergence import Convergence
 from tests.support.simulator.machine import SimEvents, SimMachine
+from tests.support.simulator.pair.ports import pair_loop, run_pair_loop
+from tests.support.simulator.pair.records import first_records
 from tests.support.simulator.ports import (
     NO_FOLLOW,
     SimDriver,
@@ -114,6 +116,10 @@ class SimCluster:
         wanted = {(f"{g}-{i}", o) for g, o in owners.items() for i in range(RESOURCES_PER_GROUP)}
         return found == wanted
 
+    def is_protected(self) -> bool:
+        """Both servers are armed, if this is a pair."""
+        return self.world.pair is None or self.world.pair.is_protected()
+
     def is_at_rest(self) -> bool:
         """Every server has its session, and nothing is written any more."""
         convergence = self.world.invariants["convergence"]
@@ -156,6 +162,8 @@ class SimCluster:
         else:
             self._falls_silent(server)
             host.booted, host.pulse_down, host.hardware = False, False, None
+            if self.world.pair:
+                self.world.pair.lose_power(server)
             self.unfreeze(server)
             self.world.stop_everything(server, "power")
         self.world.emit(Powered(self.loop.now, server, on, host.boot_id, by))
@@ -168,6 +176,8 @@ class SimCluster:
         self.world.machines_at = self.loop.now
         self._begin(server, "pulse", run_pulse(self.world, server))
         self.world.changed()
+        if self.world.pair:
+            self.world.pair.launch(server)
         self.start_agent(server)
 
     def _begin(self, server: str, what: str, work: Any) -> None:
@@ -286,9 +296,12 @@ class SimCluster:
             loops._readiness.run = idle  # type: ignore[method-assign]
         pulse_setup = SimPulseSetup(world, state, peers, loops.group_of, loops.adopted)
         self.agents[server] = loops
+        pair = pair_loop(world, state, loops.fences) if world.pair else None
         try:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(pulse_setup.run())
+                if pair:
+                    tasks.create_task(run_pair_loop(pair))
                 tasks.create_task(loops.run())
                 for more in self.more_loops:
                     tasks.create_task(more(state))
@@ -363,6 +376,9 @@ class SimCluster:
         """The specs as of the beginning, before any server is on."""
         state = self.world.state
         await spec_texts.apply(self, MemoryStore(state, SimClock(self.loop)), 0)
+        if self.world.pair:
+            for key, record in first_records(self.world, self.keys, self.specs).items():
+                self.store(key, record.to_bytes())
         state.needs_leader = True
 
     def operate(

@@ -22,7 +22,8 @@ from reconciler.ports.power import (
 )
 from specs.scalars import parse_duration
 from tests.support.simulator.ears import HEARTBEAT_S, MISSES
-from tests.support.simulator.facts import Deceived, PowerCommand
+from tests.support.simulator.facts import Deceived, PairShot, PowerCommand
+from tests.support.simulator.pair.machines import IN_PAIR_LOOP
 from tests.support.simulator.quorum import SimPill
 from tests.support.simulator.virtual_time import SimClock
 from tests.support.simulator.world import World, board
@@ -132,18 +133,7 @@ class SimDevice:
     def _command(self, mode: str) -> None:
         world, victim = self._world, self._server
         world.note("power_command", server=victim, by=self._me, bmc=mode)
-        world.emit(
-            PowerCommand(
-                world.loop.now,
-                victim,
-                self._me,
-                self._hearers(victim),
-                self._answers(victim),
-                self._quorum_without(victim),
-                world.ears.missed(victim, self._me) * HEARTBEAT_S if victim != self._me else 0.0,
-                world.variant.tolerance_s,
-            )
-        )
+        world.emit(self._pair_shot(victim) if IN_PAIR_LOOP.get() else self._power_command(victim))
         if mode in ("lies", SPARES):
             world.hosts[self._named].memory["bmc_lied"] = True
         elif mode in ("slow", "minutes"):
@@ -151,6 +141,36 @@ class SimDevice:
             world.loop.call_later(delay, self._power, victim, False, "bmc", context=Context())
         else:
             self._power(victim, False, "bmc")
+
+    def _silent_s(self, victim: str) -> float:
+        return (
+            self._world.ears.missed(victim, self._me) * HEARTBEAT_S if victim != self._me else 0.0
+        )
+
+    def _power_command(self, victim: str) -> PowerCommand:
+        return PowerCommand(
+            self._world.loop.now,
+            victim,
+            self._me,
+            self._hearers(victim),
+            self._answers(victim),
+            self._quorum_without(victim),
+            self._silent_s(victim),
+            self._world.variant.tolerance_s,
+        )
+
+    def _pair_shot(self, victim: str) -> PairShot:
+        world = self._world
+        is_steady = world.loop.now - world.changed_at > HEARD_S + STEADY_S
+        return PairShot(
+            world.loop.now,
+            victim,
+            self._me,
+            is_steady and world.paths.answers(self._me, victim),
+            self._silent_s(victim),
+            world.variant.tolerance_s,
+            is_asked=bool(world.pair and world.pair.run(self._me).get("request")),
+        )
 
     async def _off(self, mode: str) -> str:
         """Read until off, or until the time is over."""
@@ -171,6 +191,8 @@ class SimDevice:
         world = self._world
         others = sum(world.stands(name) for name in world.names if name != victim)
         unsteady = world.loop.now - world.machines_at < 2 * STEADY_S
+        if world.pair and (world.pair.holds(self._me) or world.pair.is_armed(self._me)):
+            others += 1  # the spare
         return unsteady or others * 2 > len(world.names)
 
     def _answers(self, victim: str) -> bool:

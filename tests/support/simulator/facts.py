@@ -241,6 +241,42 @@ class PowerCommand(Fact):
 
 
 @dataclass(frozen=True, slots=True)
+class PairShot(Fact):
+    """A BMC executed *off* for a server of a pair that fences without the store. `member_answers`:
+    the victim's store member has answered it for a while; `is_asked`: by an operator."""
+
+    victim: str
+    executor: str
+    member_answers: bool = False
+    silent_s: float = float("inf")
+    tolerance_s: float = 0.0
+    is_asked: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class HolderFile(Fact):
+    """Whether a server of a pair has the holder file from now on."""
+
+    server: str
+    exists: bool
+
+
+@dataclass(frozen=True, slots=True)
+class SpareRuns(Fact):
+    """The spare member's process began or ended on this server."""
+
+    server: str
+    runs: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Acknowledged(Fact):
+    """These members of a pair's store have every acknowledged write."""
+
+    members: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class Told(Fact):
     """An event that an agent emitted; used only to ask whether what happened was explained."""
 

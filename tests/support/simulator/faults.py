@@ -15,8 +15,16 @@ from tests.support.simulator import restoring
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.devices import MODES
 from tests.support.simulator.ears import NETWORKS, path_of_heartbeats
+from tests.support.simulator.pair import faults as pair_faults
 from tests.support.simulator.specs import make_specs
-from tests.support.simulator.variants import EVERY_PROOF, SERIAL, TERMS, Variant, variant_of
+from tests.support.simulator.variants import (
+    EVERY_PROOF,
+    SERIAL,
+    TERMS,
+    Variant,
+    pair_variant_of,
+    variant_of,
+)
 
 HEARTBEATS = tuple(path_of_heartbeats(network) for network in NETWORKS)
 # Below the detection time; below and above the challenge, the dead-man, the session, an intent.
@@ -41,14 +49,15 @@ def draw(seed: int, names: tuple[str, ...], groups: tuple[str, ...]) -> tuple[Fa
     """The schedule of a seed."""
     rng = random.Random(f"schedule-{seed}")
     pace = rng.choice((1.0, 3.0, 8.0))
-    kinds = {**_DRAW, **_kinds_of(variant_of(seed))}
+    is_pair = len(names) == 2
+    variant = pair_variant_of(seed) if is_pair else variant_of(seed)
+    kinds = {**_DRAW, **_kinds_of(variant), **(pair_faults.draws(_length) if is_pair else {})}
     weights = [rng.choice((0, 1, 1, 3)) for _ in kinds]  # a swarm: no seed has every kind
     if not any(weights):
         weights = [1] * len(kinds)
     at, found = FIRST_AT_S + rng.random() * 5, []
     if rng.random() < 0.5:
         found.append(Fault(at, "trouble", (rng.choice((0.02, 0.1, 0.3)),)))
-    variant = variant_of(seed)
     if (variant.expires or variant.mailbox_s) and rng.random() < 0.4:
         # Early, and for long: only then time, or a pill, is the proof.
         found.append(Fault(at, "cut_off", (rng.choice(names[:2]), 40.0, True)))
@@ -361,6 +370,7 @@ KINDS: dict[str, Callable[..., None]] = {
     "cut_off": _cut_off,
     "cut_off_more": _cut_off,
     "restore": _restore,
+    **pair_faults.KINDS,
 }
 
 
@@ -384,5 +394,7 @@ def end_all(cluster: SimCluster) -> None:
         cluster._start_pulse(name, host.boot)
         if not host.powered:
             cluster.set_power(name, True)
+    if world.pair:
+        pair_faults.end_all(cluster)
     world.calm = True
     world.note("calm")

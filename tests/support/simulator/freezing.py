@@ -67,13 +67,20 @@ def is_storeless(world: World, me: str) -> bool:
 
 
 def situation(
-    world: World, host: Host, dead_man: DeadMan, deadline: float, *, knows: bool, attended: bool
+    world: World,
+    host: Host,
+    dead_man: DeadMan,
+    deadline: float,
+    *,
+    knows: bool,
+    attended: bool,
+    keeps: bool,
 ) -> Situation:
     """`knows`: it can say who is heard. See `pulse.process`."""
     now = host.clock.now()
     return Situation(
         now,
-        linked=is_linked(world, host.name) if knows else None,
+        linked=(keeps or is_linked(world, host.name)) if knows else None,
         storeless=is_storeless(world, host.name),
         confirm_within=WITHIN_S,
         deadline=deadline,

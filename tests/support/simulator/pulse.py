@@ -9,6 +9,7 @@ import asyncio
 import math
 from collections.abc import Callable, Mapping, Sequence
 from contextvars import copy_context
+from dataclasses import replace
 from typing import Any
 
 from reconciler.adapters.peers.view import PulseStatus
@@ -24,7 +25,7 @@ from tests.support.simulator.freezing import SimHands, resource_of, situation
 from tests.support.simulator.hardware import SimWatchdog
 from tests.support.simulator.quorum import EVERY_S, SimPaths, WideEars
 from tests.support.simulator.variants import DISK
-from tests.support.simulator.virtual_time import SimClock
+from tests.support.simulator.virtual_time import INCARNATION, SimClock
 from tests.support.simulator.world import Host, World
 
 LOOK_S = 0.5
@@ -87,6 +88,7 @@ class SimPulse:
         self.freezing = Freezing(None, self._froze, SimHands(world, host))
         self.freezing.bind(host.boot_id)
         self.reported_at = float("-inf")
+        self.keeps = False
         self.witnesses = Witnesses()
         self._looks, self._looked_at = 0, float("-inf")
         self.publish: Callable[[], None] = lambda: None
@@ -116,7 +118,7 @@ class SimPulse:
         if not self.deadline:
             return
         knows = world.loop.now >= max(host.resumed_at, host.pulse_up_since) + silence_s(world)
-        majority = world.ears.hears_majority(host.name) if knows else None
+        majority = (self.keeps or world.ears.hears_majority(host.name)) if knows else None
         if world.variant.promises:
             self._listen(now)
         if self.dead_man.judge(now, self.deadline, majority):
@@ -149,7 +151,15 @@ class SimPulse:
         self.freezing.end({str(entry.get("group", "")) for entry in self.dead_man.due})
         knows = world.loop.now >= max(host.resumed_at, host.pulse_up_since) + silence_s(world)
         attended = host.clock.now() - self.reported_at <= self.deadline
-        now = situation(world, host, self.dead_man, self.deadline, knows=knows, attended=attended)
+        now = situation(
+            world,
+            host,
+            self.dead_man,
+            self.deadline,
+            knows=knows,
+            attended=attended,
+            keeps=self.keeps,
+        )
         self.freezing.watch(now, self.dead_man.left)
         if self.freezing.asks is not asked:
             self.publish()
@@ -209,6 +219,7 @@ class SimPeers:
         self._pulse: SimPulse | None = None
         self._deadline: float | None = None
         self._hold: bool | None = None
+        self._pair: tuple[str, bool] | None = None
         self._entries: list[dict[str, Any]] | None = None
         self._watchdog: tuple[int, float, float] | None = None
         self._armed_as: tuple[float, float] | None = None
@@ -278,6 +289,18 @@ class SimPeers:
             agent_alive=True,
         )
 
+    def _with_word(self, peer: PeerView) -> PeerView:
+        """Add what the peer's newest heartbeat said, if this is a pair."""
+        world, host = self._world, self._world.hosts[peer.server]
+        if world.pair is None or peer.heard_at is None:
+            return peer
+        sent_at = world.loop.now
+        if all(peer.paths[network].missed for network in NETWORKS):
+            sent_at -= (self._clock.now() - peer.heard_at) / self._clock.rate
+        pulse = host.pulse if isinstance(host.pulse, SimPulse) else None
+        alive = pulse is not None and host.clock.now() - pulse.reported_at <= pulse.deadline
+        return replace(peer, pair=world.pair.word_at(peer.server, sent_at), agent_alive=alive)
+
     def _others(self, sender: str) -> list[tuple[str, tuple[float | None, int]]]:
         return list(self._beside.beside(sender, self._me).items()) if self._beside else []
 
@@ -292,7 +315,8 @@ class SimPeers:
             # A pulse that is away, or blames nobody after a pause, told its last view before.
             peers = self._view.peers
             if alive and not paused:
-                peers = {n: self._peer(n, tick) for n in world.names if n != self._me}
+                others = (n for n in world.names if n != self._me)
+                peers = {n: self._with_word(self._peer(n, tick)) for n in others}
             dead_man_s, watchdog_s, holds, condemned, proven_at, stretch, until, *contact = (
                 self._said(pulse)
             )
@@ -365,6 +389,7 @@ class SimPeers:
         self._pulse, self._armed_as = pulse, None
         pulse.publish = self._event.set
         self._send_watchdog(pulse)
+        self._send_pair(pulse)
         if self._deadline is not None:
             pulse.deadline = self._deadline
         if self._hold is not None:
@@ -385,6 +410,17 @@ class SimPeers:
         if (pulse := self._connected()) is not None:
             pulse.dead_man.hold(wanted, self._clock.now())
             self._event.set()
+
+    def tell_pair(self, word: str, *, keeps: bool) -> None:
+        if INCARNATION.get() not in self._world.loop.dead:
+            self._pair = word, keeps
+            if (pulse := self._connected()) is not None:
+                self._send_pair(pulse)
+
+    def _send_pair(self, pulse: SimPulse) -> None:
+        if self._pair is not None and self._world.pair is not None:
+            word, pulse.keeps = self._pair
+            self._world.pair.say(self._me, word, keeps=pulse.keeps)
 
     def set_self_fencing(self, wanted: bool) -> None:
         if (pulse := self._connected()) is not None:

@@ -67,6 +67,7 @@ def make_specs(
                 "networks": networks,
                 "startupBarrier": "20s",
                 "heartbeatPaths": variant.paths(names),
+                **({"pair": {"targets": ["10.0.2.254"]}} if variant.targets else {}),
                 "timing": {
                     "deadMan": f"{variant.dead_man_s + variant.tolerance_s:g}s",
                     "stallTolerance": f"{variant.tolerance_s:g}s",

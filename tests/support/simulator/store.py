@@ -70,6 +70,14 @@ class StorePaths:
     def _follows(self, member: str, leader: str) -> bool:
         return self._world.stands(member) and self._world.reaches(leader, member)
 
+    def answers(self, asker: str, member: str) -> bool:
+        """The member answers a question that needs no quorum."""
+        world = self._world
+        return world.stands(member) and (member == asker or world.reaches(asker, member))
+
+    def acknowledge(self) -> None:
+        """A write was committed. Only a pair's store keeps track of who has it."""
+
     def has_leader(self) -> bool:
         return self.leader is not None and self._world.loop.now >= self._world.store_stall_until
 
@@ -121,6 +129,7 @@ class SimState(MemoryState):
         super()._apply(operations)
         if self.revision == before:
             return
+        self.world.paths.acknowledge()
         for key, item in self._history[-1][1]:
             path = self.keys.parse(key)
             if item is not None and path[0] == "status" and path[2:3] == ("groups",):
@@ -257,10 +266,7 @@ class ClientFaults:
         return "no leader"
 
     def member_reachable(self, server: str) -> bool:
-        world = self._world
-        if not world.stands(server):
-            return False
-        return server == self._server or world.reaches(self._server, server)
+        return self._world.paths.answers(self._server, server)
 
     def lease_lag_s(self, lease: int) -> float:
         late = self._world.rng.random() * 2

@@ -43,6 +43,9 @@ class Variant:
     ask_s: float = 0.0
     tolerance_s: float = 0.0
     promises: bool = False  # groups under `keep` accept `expired`: servers fence themselves
+    targets: bool = False  # a pair has tie-breaker targets
+    unfilled: bool = False  # a pair's spare has never run
+    undrilled: bool = False  # no fence device of a pair has passed a drill
 
     @property
     def is_plain(self) -> bool:
@@ -75,6 +78,13 @@ class Disk:
 def variant_of(seed: int, groups: tuple[str, ...] = ("a", "b")) -> Variant:
     """The variant of a seed of chaos. A third of them tolerate stalls, as the default does."""
     return replace(_equipment(seed, groups), tolerance_s=4.0 if seed % 3 == 2 else 0.0)
+
+
+def pair_variant_of(seed: int) -> Variant:
+    """The same for a pair, without what a pair refuses or does not survive: proofs by time, and a
+    BMC whose lie nothing contradicts. A restored store has no spare member."""
+    without = {"expires": False, "promises": False, "deceives": False, "restores": False}
+    return replace(variant_of(seed), **without, targets=seed % 5 < 2, unfilled=seed % 7 == 3)
 
 
 def _equipment(seed: int, groups: tuple[str, ...]) -> Variant:

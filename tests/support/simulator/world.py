@@ -13,6 +13,8 @@ from tests.support.simulator.facts import Copied, Down, Fact, Hears, Resumed, St
 from tests.support.simulator.hardware import Hardware
 from tests.support.simulator.invariants import ALL
 from tests.support.simulator.invariants.base import Invariant
+from tests.support.simulator.pair.machines import SimPair
+from tests.support.simulator.pair.raft import PairPaths
 from tests.support.simulator.quorum import WideEars
 from tests.support.simulator.store import SimState, StorePaths
 from tests.support.simulator.variants import PLAIN, Disk, Variant
@@ -128,7 +130,8 @@ class World:
         self._drift: dict[tuple[str, str], list[Any]] = {}
         self._majority: dict[str, bool] = {}
         self.listeners: dict[str, Callable[[], None]] = {}
-        self.paths = StorePaths(self)
+        self.pair = SimPair(self) if len(names) == 2 else None
+        self.paths = PairPaths(self, self.pair) if self.pair else StorePaths(self)
         self.ears = WideEars(self) if variant.disk or variant.serial else Ears(self)
         self.state = SimState(self)
 
@@ -138,6 +141,11 @@ class World:
         """From now on every fact goes to it, too."""
         for kind, handler in invariant.handlers().items():
             self._handlers.setdefault(kind, []).append((invariant.name, handler))
+
+    def excuse(self, *names: str) -> None:
+        """A story of a fault that the product does not cover switches these invariants off."""
+        for handlers in self._handlers.values():
+            handlers[:] = [each for each in handlers if each[0] not in names]
 
     @property
     def trace(self) -> list[str]:
@@ -247,7 +255,9 @@ class World:
     def tell_majorities(self) -> None:
         """Emit who hears a majority, where that changed; called with each beat of the story."""
         for name in self.names:
-            hears = self.ears.hears_majority(name)
+            hears = self.ears.hears_majority(name) or bool(
+                self.pair and self.pair.sides[name].keeps
+            )
             if self._majority.get(name, True) != hears:
                 self._majority[name] = hears
                 self.emit(Hears(self.loop.now, name, hears))

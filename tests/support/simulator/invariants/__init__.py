@@ -21,6 +21,8 @@ from tests.support.simulator.invariants.no_orphan import NoOrphan
 from tests.support.simulator.invariants.no_stale_memory import NoStaleMemory
 from tests.support.simulator.invariants.no_start_without_proof import NoStartWithoutProof
 from tests.support.simulator.invariants.one_decider import OneDecider
+from tests.support.simulator.invariants.one_holder import OneHolder
+from tests.support.simulator.invariants.pair_fence import PairFence
 from tests.support.simulator.invariants.pause_kept import PauseKept
 from tests.support.simulator.invariants.promise_kept import PromiseKept
 from tests.support.simulator.invariants.proof_before_takeover import ProofBeforeTakeover
@@ -42,6 +44,8 @@ ALL: tuple[type[Invariant], ...] = (
     NoStartWithoutProof,
     NoStaleMemory,
     OneDecider,
+    OneHolder,
+    PairFence,
     SelfStopInTime,
     StopInTime,
     TermsHeld,

@@ -3,7 +3,7 @@
 from collections import deque
 
 from reconciler.decide.records import Ownership
-from tests.support.simulator.facts import Fact, PowerCommand, Powered, Stored, Up
+from tests.support.simulator.facts import Fact, PairShot, PowerCommand, Powered, Stored, Up
 from tests.support.simulator.invariants.base import Handler, Invariant
 
 WINDOW_S = 60.0
@@ -25,6 +25,7 @@ class BoundedWork(Invariant):
             Stored: self._stored,
             Up: lambda f: self._count(f.at, f"starts of {f.resource} on {f.server}", STARTS),
             PowerCommand: lambda f: self._count(f.at, f"fences of {f.victim}", COMMANDS),
+            PairShot: lambda f: self._count(f.at, f"fences of {f.victim}", COMMANDS),
             Powered: self._powered,
         }
 
