@@ -30,6 +30,7 @@ class Side:
     spare_runs: bool = False
     spare_votes: bool = False
     spare_starts: int = 0
+    spare_problem: str = ""
     is_filled: bool = True
     member_is_dead: bool = False
     run_is_full: bool = False

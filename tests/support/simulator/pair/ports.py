@@ -120,7 +120,7 @@ class SimSpare(_Port):
         side = self._side
         awake = side.spare_votes and self._paths.leader == self._server
         side.is_filled |= awake
-        return SpareState("", side.is_filled, side.spare_runs, awake)
+        return SpareState(side.spare_problem, side.is_filled, side.spare_runs, awake)
 
     def _member_at(self, addresses: Sequence[str]) -> str:
         return f"n{addresses[0].rpartition('.')[2]}"

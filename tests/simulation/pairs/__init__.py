@@ -1,0 +1,1 @@
+"""Stories of a pair, the guards that they need, and their tests."""
