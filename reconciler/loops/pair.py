@@ -86,10 +86,11 @@ class PairLoop:
                 self._wake.clear()
                 self._setup.clear()
                 self._read_store()
-                view = self._view()
+                view = self._probes.with_hearing(self._view())
                 decision = decide_pair(view)
                 self._tell(view, decision)
-                if decision.step is not None and await self._try(decision, decision.step):
+                step = decision.step or self._flush_step()
+                if step is not None and await self._try(decision, step):
                     continue
                 is_idle = decision.step is None and decision.record is None
                 if view.memory is None and view.records is not None and is_idle:
@@ -104,6 +105,15 @@ class PairLoop:
             self._fence.close()
             if self._writing is not None:
                 self._writing.cancel()
+
+    @property
+    def _may_get_file_back(self) -> bool:
+        """Whether an earlier agent may have removed the holder file without flushing that."""
+        return self._holder is None and not self._is_holder_flushed
+
+    def _flush_step(self) -> Step | None:
+        """Return a step that changes nothing, but flushes the removal of the holder file."""
+        return SaveMemory(self._memory) if self._memory and self._may_get_file_back else None
 
     def _pause(self, view: View) -> float:
         left_s = shot.due_at(view) - view.now
@@ -187,6 +197,8 @@ class PairLoop:
     def _report_of(self, view: View) -> Report | None:
         if (memory := view.memory) is None:
             return None
+        if not self._probes.has_seen_spare:
+            return self._report
         found, advice = condition(view, memory)
         return Report(
             server=view.me,
@@ -204,6 +216,8 @@ class PairLoop:
         own = self._records.own if self._records else None
         if vote is None or (self._writing is not None and not self._writing.done()):
             return
+        if self._memory and self._may_get_file_back:
+            return  # a holder file that the store does not list would look like a fork
         if own is None or own.record.model_copy(update={"nonce": ""}) != vote:
             self._writing = asyncio.create_task(self._write(vote))
 
@@ -286,8 +300,7 @@ class PairLoop:
                 assert_never(step)
 
     async def _save_memory(self, step: SaveMemory) -> None:
-        if self._holder is None and not self._is_holder_flushed:
-            # An earlier agent may have removed the file, and a power loss must not bring it back.
+        if self._may_get_file_back:  # a power loss must not bring it back after a vouch
             await self._remove_holder()
         self._files.save_memory(step.memory)
         before, self._memory = self._memory, step.memory

@@ -26,7 +26,7 @@ from reconciler.ports.power import FenceError, PowerState
 
 
 class _RightOfTheArmed(RightToFence):
-    """The permit to fence without a session. It lasts while `why_not` returns ""."""
+    """The permit to fence without a session. `why_not` can withdraw it until a command is sent."""
 
     def __init__(self, state: AgentState, intent: FenceIntent, why_not: Callable[[], str]) -> None:
         super().__init__(state, intent)
@@ -34,7 +34,11 @@ class _RightOfTheArmed(RightToFence):
         self._verdict = why_not()
 
     def _lost(self) -> str:
-        return self._verdict  # devices ask from a thread, which must not read the agent's state
+        return ""  # there is no session to lose, and the result of a command that was sent counts
+
+    def _not_wanted(self) -> str:
+        # Devices ask from a thread, which must not build a view.
+        return self._verdict or super()._not_wanted()
 
     def _needless(self) -> str:
         self._verdict = self._why_not()

@@ -32,6 +32,7 @@ class PairProbes:
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self.findings = Findings()
         self.spare = SpareState(problem="its state has not been checked yet")
+        self.has_seen_spare = False
         self.quiet_since = self.heard_since = state.clock.now()
         self.rehearses = False
         self._heard = False
@@ -42,7 +43,6 @@ class PairProbes:
         """Start the probes that this view needs."""
         if (memory := view.memory) is None:
             return
-        self._note_hearing(view)
         self._note_rehearsal(view)
         leads = view.holder is not None and not view.asleep
         pause_s = OFTEN_S if leads and not view.spare.awake else SELDOM_S
@@ -71,13 +71,19 @@ class PairProbes:
         elif view.holder is not None and view.word is not None and view.word.ticket:
             self._start("current", USUAL_S, lambda: self._check_current(peer))
 
-    def _note_hearing(self, view: View) -> None:
-        if view.hears_peer and not self._heard:
+    def with_hearing(self, view: View) -> View:
+        """Note when the peer falls silent or is heard again, and return the view with that."""
+        if view.hears_peer == self._heard:
+            return view
+        if view.hears_peer:
             self.heard_since = view.now
-        if self._heard and not view.hears_peer:
+        else:
             self.quiet_since = view.now - (SUSPECT_MISSES + 1) * view.timing.heartbeat_interval
             self._cancel("peer")  # ask at once: an earlier answer says nothing about this silence
         self._heard = view.hears_peer
+        return replace(
+            view, heard_since=self.heard_since, quiet_since=max(view.quiet_since, self.quiet_since)
+        )
 
     def _note_rehearsal(self, view: View) -> None:
         """Ask for the vote while the spare's directory is not filled; back off if that fails."""
@@ -138,7 +144,7 @@ class PairProbes:
     async def _look(self, member: str, *, leads: bool) -> None:
         if leads:
             await self._spare.lead()
-        self.spare = await self._spare.state(member)
+        self.spare, self.has_seen_spare = await self._spare.state(member), True
 
     async def _ask_own(self, addresses: Sequence[str]) -> None:
         self._set(own=await self._spare.ask(addresses, OWN_MEMBER_TIMEOUT_S))

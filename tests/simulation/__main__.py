@@ -1,6 +1,6 @@
 """`python -m tests.simulation --seeds 0:200 [--jobs 2] [--resume FILE]`, or `--seed 17` with
-`--trace` or `--shrink`. `--size 5` fixes the number of servers; else the seed chooses. `--size 2` plays
-pairs. `--without` takes out a guard of the product, to see what notices."""
+`--trace` or `--shrink`. `--size 5` fixes the number of servers; else the seed chooses. `--size 2`
+plays pairs. `--without` takes out a guard of the product, to see what notices."""
 
 import argparse
 import contextlib
@@ -180,7 +180,9 @@ def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.simulation")
     parser.add_argument("--seeds", type=_range, default=(0, 200), help="FIRST:END")
     parser.add_argument("--seed", type=int, help="one seed")
-    parser.add_argument("--size", type=_positive, help="servers (2: a pair); else the seed chooses 3 or 5")
+    parser.add_argument(
+        "--size", type=_positive, help="servers (2: a pair); else the seed chooses 3 or 5"
+    )
     parser.add_argument("--trace", action="store_true", help="print what happened")
     parser.add_argument("--shrink", action="store_true", help="leave out what is not needed")
     parser.add_argument("--jobs", type=_positive, default=2)

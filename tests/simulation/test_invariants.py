@@ -13,7 +13,9 @@ from reconciler.decide.records import (
     Verdict,
 )
 from reconciler.decide.records.maintenance import Pause
+from reconciler.decide.records.pair import Vote
 from tests.support.simulator.facts import (
+    Acknowledged,
     Applied,
     Copied,
     Deadline,
@@ -23,12 +25,15 @@ from tests.support.simulator.facts import (
     Fact,
     Frozen,
     Hears,
+    HolderFile,
     InOrder,
     OnlyNewcomers,
+    PairShot,
     PowerCommand,
     Powered,
     Renewed,
     Resumed,
+    SpareRuns,
     SpecsRead,
     Still,
     Stored,
@@ -43,6 +48,18 @@ from tests.support.simulator.invariants import ALL, first_broken
 History = list[Fact]
 OWNER = ("run", "groups", "a")
 SLOT = ("run", "fence-slot")
+VOUCHED: History = [
+    Powered(0, "n1", True, "n1-1"),
+    Stored(
+        1, ("run", "pair", "n1"), None, Vote(server="n1", boot_id="n1-1", member="m", ticket="t")
+    ),
+    Stored(
+        2,
+        ("run", "pair", "n2"),
+        None,
+        Vote(server="n2", boot_id="n2-1", member="m", vouches_for="t"),
+    ),
+]
 
 
 def up(at: float, server: str = "n1", epoch: int = 1, resource: str = "a-0", level: int = 0) -> Up:
@@ -234,6 +251,14 @@ CASES: dict[str, tuple[History, History]] = {
         ],
         [Powered(7, "n1", False, "n1-2", "watchdog")],
     ),
+    "one_holder": (
+        [HolderFile(1, "n1", True), SpareRuns(2, "n1", True), Acknowledged(3, ("n1",))],
+        [HolderFile(4, "n2", True)],
+    ),
+    "pair_fence": (
+        [*VOUCHED, PairShot(3, "n2", "n1")],
+        [Powered(4, "n1", True, "n1-2"), PairShot(5, "n2", "n1")],
+    ),
     "idempotent": (
         [stored(0, None, ONE), stored(1, ONE, TWO)],
         [stored(2, TWO, TWO.model_copy(update={"nonce": "another"}))],
@@ -256,6 +281,20 @@ def test_a_broken_history_fails_and_a_whole_one_does_not(kind: type) -> None:
 
 
 OTHERS: dict[str, tuple[str, History]] = {
+    "a spare without the file": ("one_holder", [SpareRuns(1, "n1", True)]),
+    "a stale holder": ("one_holder", [Acknowledged(1, ("n1",)), HolderFile(2, "n2", True)]),
+    "a fence loop": (
+        "pair_fence",
+        [*VOUCHED, Powered(3, "n2", True, "n2-2", "bmc"), PairShot(4, "n2", "n1")],
+    ),
+    "a member that answers": (
+        "pair_fence",
+        [*VOUCHED, PairShot(3, "n2", "n1", member_answers=True)],
+    ),
+    "a stall of a pair": (
+        "pair_fence",
+        [*VOUCHED, PairShot(3, "n2", "n1", silent_s=2, tolerance_s=4)],
+    ),
     "deleted ownership": ("epoch_monotonic", [stored(0, None, ONE), stored(1, ONE, None)]),
     "epoch granted again": (
         "epoch_monotonic",

@@ -21,7 +21,8 @@ def condition(view: View, memory: Memory) -> tuple[Condition, Advice]:
         return _without_peer(view, memory)
     if memory.yielded:
         return Condition.YIELDED, Advice(f"{me} has yielded the spare vote to {peer}", "")
-    if view.now - view.store_at > view.timing.dead_man:
+    # A peer that has just returned needs time to give the store its quorum.
+    if view.now - max(view.store_at, view.heard_since) > view.timing.dead_man:
         text = f"{peer} sends heartbeats, but the store has no quorum; check its member and agent"
         return Condition.NO_QUORUM, Advice(text, f"clusterctl fence {peer}")
     if memory.armed:

@@ -20,6 +20,8 @@ def shoot(view: View, memory: Memory) -> Step | None:
     orders = view.orders
     if orders is None or not is_peer_lost(view) or view.attempts.running:
         return None
+    if view.peers.condemned:
+        return None  # a poison pill is about to reset this server, so nobody would be left
     if obstacle(view, memory) is not None or view.now < retry_at(view, orders):
         return None
     if not _member_is_silent(view) or not (is_off(view) or _is_due(view)):

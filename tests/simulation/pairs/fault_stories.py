@@ -220,6 +220,7 @@ async def holder_boots_alone(cluster: SimCluster) -> None:
     cluster.set_power("n1", False)
     cluster.set_power("n1", True)
     await runs_all(cluster, "n1", within_s=40.0)
+    expect(not count(cluster, "pair_blocked"), "nobody is asked to act")
 
 
 async def plug_of_the_owner_is_pulled(cluster: SimCluster) -> None:
@@ -293,6 +294,20 @@ async def both_are_confirmed_off(cluster: SimCluster) -> None:
     await never(cluster, lambda: any(host.active for host in hosts), "a group runs", 20.0)
 
 
+async def fork_is_found_during_a_stop(cluster: SimCluster) -> None:
+    """A holder boots, begins to stop what its last boot owned, and then misses its record."""
+    await both_armed(cluster)
+    isolate(cluster, "n1")
+    await runs_all(cluster, "n1")
+    await asyncio.sleep(1.0)
+    cluster.remove(cluster.keys.vote("n1"))
+    cluster.set_power("n1", False)
+    cluster.set_power("n1", True)
+    await _is(cluster, "n1", Condition.FORKED)
+    await asyncio.sleep(3.0)
+    expect(count(cluster, "group_stopped") < 10, "the groups are not stopped again and again")
+
+
 async def spares_are_filled(cluster: SimCluster) -> None:
     """A new pair hands the vote over once in each direction."""
     await both_armed(cluster)
@@ -326,5 +341,6 @@ STORIES: tuple[tuple[Story, Variant], ...] = (
     (pill_is_the_proof, replace(PAIR, disk=True, mailbox_s=1.0, watchdog_s=1.0)),
     (holder_dies_before_it_vouches, PAIR),
     (both_are_confirmed_off, PAIR),
+    (fork_is_found_during_a_stop, PAIR),
     (spares_are_filled, replace(PAIR, unfilled=True)),
 )

@@ -138,7 +138,7 @@ async def device_without_a_drill(cluster: SimCluster) -> None:
 
 async def silence_in_maintenance_mode(cluster: SimCluster) -> None:
     await both_armed(cluster)
-    cluster.store(cluster.keys.pause(CLUSTER), Pause(target=CLUSTER).to_bytes())
+    cluster.store(cluster.keys.pause(CLUSTER), Pause(target=CLUSTER, for_s=600.0).to_bytes())
     await asyncio.sleep(2.0)
     await _is_fenced_only_by_hand(cluster, Condition.PAUSED)
 

@@ -167,7 +167,7 @@ class SimDevice:
             victim,
             self._me,
             is_steady and world.paths.answers(self._me, victim),
-            self._silent_s(victim),
+            world.ears.silent_s(victim, self._me),
             world.variant.tolerance_s,
             is_asked=bool(world.pair and world.pair.run(self._me).get("request")),
         )

@@ -58,6 +58,10 @@ class Ears:
             for at in self._last[sender, hearer]
         )
 
+    def silent_s(self, sender: str, hearer: str) -> float:
+        """The time since the newest heartbeat on any path, rounded down."""
+        return Ears.missed(self, sender, hearer) * HEARTBEAT_S
+
     def is_live(self, sender: str, hearer: str) -> bool:
         """Every network carries the sender's heartbeats right now."""
         self._refresh()

@@ -35,6 +35,10 @@ class WideEars(Ears):
             return 0
         return min([fewest, *(missed for _, missed in self.beside(sender, hearer).values())])
 
+    def silent_s(self, sender: str, hearer: str) -> float:
+        heard = (at for at, _ in self.beside(sender, hearer).values() if at is not None)
+        return min([super().silent_s(sender, hearer), *(self._world.loop.now - at for at in heard)])
+
     def beside(self, sender: str, hearer: str) -> dict[str, tuple[float | None, int]]:
         """For each path that is no network: world's time of the newest heartbeat, and misses."""
         variant, found = self._world.variant, {}

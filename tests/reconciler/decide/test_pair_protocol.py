@@ -1,0 +1,264 @@
+"""`decide_pair`, rule by rule. The view is that of n1, whose ticket is t1; that of n2 is t2."""
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from reconciler.decide.hearing import PeersView, PeerView
+from reconciler.decide.pair import shot
+from reconciler.decide.pair.condition import condition
+from reconciler.decide.pair.files import Condition, Fork, Holder, Memory, Orders
+from reconciler.decide.pair.protocol import decide_pair
+from reconciler.decide.pair.steps import Retire, SaveFork, SaveMemory, Shoot, Sleep, Take, Wake
+from reconciler.decide.pair.view import (
+    Attempts,
+    Findings,
+    Member,
+    PeerOff,
+    Records,
+    SpareState,
+    View,
+)
+from reconciler.decide.pair.word import Word
+from reconciler.decide.records import FenceOutcome, FenceRecord
+from reconciler.decide.records.pair import Vote
+from reconciler.decide.snapshot import Stored
+from specs.cluster import PROFILES
+
+NOW = 100.0
+ORDERS = Orders(member="m", cluster={}, servers=(), levels=(0,))
+HOLDER = Holder(id="h", member="m", ended="t0", recorded=True)
+FENCE = FenceRecord(server="n2", covers=("b2",), outcome=FenceOutcome.CONFIRMED_OFF, executor="n1")
+NO_PEER = Findings(members_at=NOW, peer=Member.ABSENT, reaches_targets=True)
+
+
+def memory(**changes: Any) -> Memory:
+    armed = Memory(boot_id="b1", member="m", peer="n2", ticket="t1", armed=True, compared="boot")
+    vouched = {"vouched": "t2", "vouched_revision": 5, "peer_boot": "b2"}
+    return armed.model_copy(update=vouched | changes)
+
+
+def records(holds: str = "", revision: int = 9, **changes: Any) -> Records:
+    own = Vote(server="n1", boot_id="b1", member="m", holds=holds)
+    other = Vote(server="n2", boot_id="b2", member="m", ticket="t2", vouches_for="t1")
+    return Records(
+        "m", "n2", Stored(own, 8, NOW), Stored(other.model_copy(update=changes), revision, NOW)
+    )
+
+
+def heard(store: str = "quorum", **changes: Any) -> PeersView:
+    word = replace(Word("m", "t2", vouched="t1", able=True), **changes).encode()
+    peer = PeerView("n2", {}, NOW, False, False, store=store, agent_alive=True, pair=word)
+    return PeersView(NOW, {"n2": peer}, pulse_alive=True)
+
+
+def silent(for_s: float = 5.0, **changes: Any) -> PeersView:
+    peer = PeerView("n2", {}, NOW - for_s, True, True)
+    return replace(PeersView(NOW, {"n2": peer}, pulse_alive=True), **changes)
+
+
+def calm(**changes: Any) -> View:
+    view = View(NOW, "n1", "b1", "new", PROFILES["default"], heard(), memory(), store_at=NOW)
+    return replace(view, **{"orders": ORDERS, "records": records(), **changes})
+
+
+def alone(**changes: Any) -> View:
+    return calm(**{"peers": silent(), "store_at": NOW - 5.5, "findings": NO_PEER, **changes})
+
+
+def holding(**changes: Any) -> View:
+    """n2 is back, has caught up and offers a new ticket."""
+    view = calm(
+        holder=HOLDER,
+        memory=memory(vouched="t0"),
+        records=records(holds="h"),
+        spare=SpareState(running=True),
+        findings=Findings(peer_current_at=NOW),
+    )
+    return replace(view, **changes)
+
+
+def step(view: View) -> object:
+    return decide_pair(view).step
+
+
+def saved(view: View) -> Memory:
+    found = step(view)
+    assert isinstance(found, SaveMemory)
+    assert found.memory is not None
+    return found.memory
+
+
+def test_an_armed_server_at_rest_does_nothing_and_keeps_its_groups() -> None:
+    decision = decide_pair(calm())
+    assert decision.step is None
+    assert decision.standing.keeps
+    assert decision.word == Word("m", "t1", vouched="t2", able=True)
+
+
+def test_a_server_that_has_just_booted_waits_for_the_store() -> None:
+    decision = decide_pair(alone(memory=None, records=None, proof=PeerOff("", FENCE)))
+    assert (decision.step, decision.word, decision.standing.keeps) == (None, None, False)
+
+
+def test_only_a_vouch_for_the_present_ticket_arms() -> None:
+    unarmed = memory(armed=False)
+    assert saved(calm(memory=unarmed)).armed
+    assert step(calm(memory=unarmed, records=records(vouches_for="old"))) is None
+    assert step(calm(memory=unarmed, records=records(member="other"))) is None
+    assert step(calm(memory=memory(armed=False, compared=""))) is None
+
+
+def test_a_vouch_is_saved_before_it_is_stored() -> None:
+    view = calm(records=records(ticket="t3"))
+    assert saved(view).vouched == "t3"
+    record = decide_pair(view).record
+    assert record is not None
+    assert record.vouches_for == "t2"
+
+
+def test_an_older_record_is_not_vouched_for() -> None:
+    assert step(calm(records=records(ticket="t0", revision=4))) is None
+
+
+def test_a_holder_does_not_vouch() -> None:
+    assert step(holding(findings=Findings())) is None
+
+
+def test_a_proof_or_a_yield_lets_an_armed_server_take_the_vote() -> None:
+    by_proof, by_yield = (
+        step(alone(proof=PeerOff("t2", FENCE))),
+        step(calm(peers=heard(yielded="t2"))),
+    )
+    assert isinstance(by_proof, Take)
+    assert by_proof.holder == Holder(id="new", member="m", ended="t2", fence=FENCE)
+    assert isinstance(by_yield, Take)
+    assert by_yield.holder.fence is None
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"memory": memory(armed=False)},
+        {"memory": memory(vouched="t3")},
+        {"memory": memory(peer_boot="b3")},
+        {"spare": SpareState(problem="no unit")},
+        {"fork": Fork(member="m", peer="n2", evidence="x")},
+        {"peers": heard(holds="h2")},
+        {"proof": None, "peers": heard(yielded="t0")},
+        {"proof": None, "peers": heard(yielded="t2", member="other")},
+    ],
+)
+def test_what_forbids_a_take(changes: dict[str, Any]) -> None:
+    assert not isinstance(step(alone(**{"proof": PeerOff("t2", FENCE), **changes})), Take)
+
+
+def test_a_ticket_that_the_peer_has_ended_disarms() -> None:
+    assert not saved(calm(peers=heard(holds="h2", ended="t1"))).armed
+
+
+def test_the_spare_ends_before_the_holder_retires() -> None:
+    assert step(holding()) == Sleep()
+    assert step(holding(asleep=True)) == Sleep()
+    assert isinstance(step(holding(asleep=True, spare=SpareState())), Retire)
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"peers": silent()},
+        {"peers": heard(sick=True)},
+        {"peers": heard(ticket="t3")},
+        {"findings": Findings(peer_current_at=NOW - 3.0)},
+        {"memory": memory(armed=False, vouched="t0")},
+        {"holder": HOLDER.model_copy(update={"fence": FENCE})},  # not compared since
+        {"records": replace(records(holds="h"), peer_must_yield=True)},
+    ],
+)
+def test_a_holder_that_cannot_retire_wakes_its_spare(changes: dict[str, Any]) -> None:
+    assert step(holding(asleep=True, spare=SpareState(), **changes)) == Wake()
+
+
+def test_two_holders_are_a_fork() -> None:
+    assert isinstance(step(holding(peers=heard(holds="h2"))), SaveFork)
+
+
+@pytest.mark.parametrize(
+    ("own", "peer", "yields"),
+    [
+        ({}, {}, False),
+        ({}, {"groups": 1}, True),
+        ({}, {"groups": 1, "cut_off": True}, False),
+        ({"reaches_targets": False}, {}, True),
+        ({"reaches_targets": False}, {"sick": True}, False),
+        ({"own": Member.ABSENT}, {"cut_off": True}, True),
+        ({}, {"groups": 1, "probing": True}, False),
+        ({}, {"groups": 1, "able": False}, False),
+        ({}, {"groups": 1, "vouched": "old"}, False),
+        ({}, {"groups": 1, "store": "quorum"}, False),
+    ],
+)
+def test_who_yields_without_a_quorum(
+    own: dict[str, Any], peer: dict[str, Any], yields: bool
+) -> None:
+    view = alone(peers=heard(**{"store": "no-quorum", **peer}), findings=replace(NO_PEER, **own))
+    if yields:
+        assert saved(view) == memory(ticket="", armed=False, yielded="t1")
+    else:
+        assert step(view) is None
+
+
+def test_a_holder_does_not_yield() -> None:
+    going = replace(records(holds="h"), must_yield=True)
+    assert step(holding(records=going, findings=Findings())) is None
+
+
+@pytest.mark.parametrize(
+    ("changes", "delay_s"),
+    [
+        ({}, 0.0),
+        ({"orders": ORDERS.model_copy(update={"peer_groups": 1})}, 1.0),
+        ({"findings": replace(NO_PEER, reaches_targets=False)}, 2.0),
+        ({"findings": replace(NO_PEER, own=Member.LISTENS)}, 4.0),
+        ({"peers": silent(1.0), "read_off_at": NOW}, 0.0),
+    ],
+)
+def test_the_better_server_shoots_first(changes: dict[str, Any], delay_s: float) -> None:
+    assert step(alone(**changes)) == Shoot(0, delay_s)
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"peers": silent(3.9)},
+        {"peers": silent(paused=True)},
+        {"peers": silent(pulse_alive=False)},
+        {"peers": silent(condemned=True)},
+        {"quiet_since": NOW - 1.0},
+        {"store_at": NOW - 1.0},
+        {"memory": memory(armed=False), "records": records(vouches_for="")},
+        {"findings": replace(NO_PEER, peer=Member.ANSWERS)},
+        {"findings": replace(NO_PEER, members_at=NOW - 2.0)},
+        {"findings": replace(NO_PEER, own=Member.ABSENT)},
+        {"orders": ORDERS.model_copy(update={"levels": ()})},
+        {"orders": ORDERS.model_copy(update={"spared": True})},
+        {"orders": ORDERS.model_copy(update={"leaving": True})},
+        {"attempts": Attempts(running=True)},
+        {"attempts": Attempts(failed=1, failed_at=NOW - 1.0)},
+    ],
+)
+def test_what_forbids_a_fence(changes: dict[str, Any]) -> None:
+    assert step(alone(**changes)) is None
+
+
+def test_a_fence_is_called_off_when_the_peer_is_back() -> None:
+    assert shot.why_called_off(alone(), memory(), 0) == ""
+    assert shot.why_called_off(alone(peers=heard()), memory(), 0)
+    assert shot.why_called_off(alone(memory=memory(vouched="t3")), memory(), None)
+
+
+def test_a_peer_that_has_just_returned_gets_time_before_a_fence_is_advised() -> None:
+    view = calm(store_at=NOW - 60.0, heard_since=NOW - 1.0)
+    assert condition(view, memory())[1].next_command == ""
+    assert condition(replace(view, heard_since=NOW - 30.0), memory())[0] is Condition.NO_QUORUM
