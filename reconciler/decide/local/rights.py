@@ -218,8 +218,10 @@ def _keep_in_doubt(snapshot: Snapshot) -> dict[str, LocalWant]:
 
     The groups still stop if this server is isolated, or if the cluster has moved to another store.
     """
+    left_alone = {Phase.OFFLINE}
     if snapshot.pair_standing.fork:
         cause = Cause(FORKED)
+        left_alone.add(Phase.STOPPING)  # a stop at another epoch would start over without end
     elif is_replaced(snapshot):
         cause = Cause(RESTORED)
     elif is_isolated(snapshot):
@@ -229,7 +231,7 @@ def _keep_in_doubt(snapshot: Snapshot) -> dict[str, LocalWant]:
     return {
         group: LocalWant(Want.STOP, local.epoch, cause)
         for group, local in sorted(snapshot.local_groups.items())
-        if local.phase is not Phase.OFFLINE
+        if local.phase not in left_alone
     }
 
 
