@@ -5,7 +5,9 @@ from typing import Any
 
 import pytest
 
+from clusterctl.actions.dry_run import forecast
 from clusterctl.forecast.preview import coordinators_view
+from clusterctl.forecast.scenario import Subject
 from clusterctl.lab.forecast.rehearsal import Rehearsal
 from clusterctl.views.cluster_state import ClusterState
 from clusterctl.views.stored import read_records
@@ -16,6 +18,8 @@ from reconciler.decide.records import (
     Coordinator,
     Drill,
     GroupStatus,
+    Operation,
+    OperationKind,
     Ownership,
     Phase,
     ServerStatus,
@@ -229,3 +233,11 @@ def test_an_unprotected_pair_is_not_rehearsed_as_a_protected_one(pair: Pair) -> 
     pair.cluster.remove(KEYS.drill("alpha"))
     result = pair.run("rehearse", "--kill", "alpha")
     assert (result.code, "alpha has passed a drill" in result.err) == (5, True)
+
+
+def test_the_plan_of_a_fence_hands_over_the_vote(pair: Pair) -> None:
+    specs = specs_of(SPECS, 1)
+    assert specs is not None
+    subject = Subject(specs, dict.fromkeys(NAMES, True), 0.0, pair.state().records)
+    plan = forecast(subject, Operation(id="1", kind=OperationKind.FENCE, target="server/alpha"))
+    assert [(one.stops_on, one.starts_on) for one in plan.effects] == [NAMES]

@@ -12,6 +12,7 @@ from clusterctl.web.console.frame.templates import environment, operation_of, su
 from reconciler.decide.records import Cordon
 from reconciler.decide.records.logs import LogBatch, ServerUsage
 from reconciler.decide.records.maintenance import CLUSTER, Procedure
+from reconciler.decide.records.pair import Spare, Vote
 from reconciler.decide.records.sync import Commit, Syncer, SyncState, SyncStatus
 from tests.support.api.given import client_of, site_of
 from tests.support.cli.fixtures import KEYS, FakeCluster
@@ -102,6 +103,16 @@ async def test_the_overview_has_addresses_monitors_and_visible_relations(shop: F
     for text in ("10.77.2.100", "Healthy monitors: 1/1", "after db"):
         assert text in page
     assert "after db" not in await page_of(shop, "/", Role.VIEWER, "cache")
+
+
+async def test_the_overview_shows_a_pair_and_its_next_step(shop: FakeCluster) -> None:
+    assert 'id="pair"' not in await page_of(shop, "/")
+    shop.put(KEYS.spare, Spare(member="5a", servers=("n1", "n2")))
+    shop.put(KEYS.vote("n1"), Vote(server="n1", boot_id="boot-n1", member="5a", fork="two holders"))
+    for groups in ((), ("web",)):
+        page = await page_of(shop, "/", Role.VIEWER, *groups)
+        assert "Pair: forked" in page
+        assert "store recover --lost n2" in page
 
 
 async def test_the_overview_shows_sync_to_viewers_of_the_whole_cluster(shop: FakeCluster) -> None:
