@@ -34,6 +34,7 @@ NAME = "_spare"
 """The spare's name in etcd. No server can have this name."""
 TESTED_LINES = ("3.4", "3.5")
 """The etcd release lines that the test suite runs the spare on. etcd does not document this use."""
+UNKNOWN = "unknown"
 MAX_FAILED_STARTS = 3
 POLL_S = 2.0
 VERSION_TIMEOUT_S = 10.0
@@ -128,13 +129,14 @@ def failed_starts(paths: SparePaths) -> int:
 def _plan(paths: SparePaths) -> dict[str, str] | None:
     """Return the agent's plan if the spare must run now."""
     try:
-        holder, plan = paths.holder.read_text(), json.loads(paths.own("plan.json").read_text())
-    except (OSError, ValueError):
+        holder, found = paths.holder.read_bytes(), json.loads(paths.own("plan.json").read_bytes())
+        plan = {name: str(found[name]) for name in ("member", "initial-cluster")}
+    except (OSError, ValueError, KeyError, TypeError):
         return None
     with suppress(ValueError, KeyError, TypeError):  # a damaged holder file is still a holder file
-        if json.loads(holder)["member"] != plan["member"]:
+        if json.loads(holder)["member"] not in ("", plan["member"]):
             return None
-    return None if paths.asleep.exists() else dict(plan)
+    return None if paths.asleep.exists() else plan
 
 
 def configuration(paths: SparePaths, plan: dict[str, str]) -> dict[str, Any]:
@@ -176,9 +178,9 @@ def _version(program: str) -> str:
             check=False,
         )
     except (OSError, subprocess.TimeoutExpired):
-        return "unknown"
+        return UNKNOWN
     found = re.search(r"etcd Version: (\d+\.\d+\.\d+)", done.stdout)
-    return found[1] if found else "unknown"
+    return found[1] if found else UNKNOWN
 
 
 def _stamp(program: str) -> tuple[int, int] | None:
@@ -216,11 +218,14 @@ def wait(paths: SparePaths, program: str) -> None:
     fifo = paths.own("wake")
     with suppress(FileExistsError):
         os.mkfifo(fifo, 0o600)
-    stamp, version = _stamp(program), _version(program)
-    _update(paths.own("version"), version)
+    stamp, version = _stamp(program), UNKNOWN
     wake = os.open(fifo, os.O_RDWR | os.O_NONBLOCK)
     # After an upgrade of etcd, or the removal of the folder, the supervisor starts afresh.
     while stamp == _stamp(program) and fifo.exists():
+        if version == UNKNOWN:  # a machine that is busy booting may answer too late
+            version = _version(program)
+        with suppress(OSError):
+            _update(paths.own("version"), version)
         if is_tested(version) and _plan(paths) is not None:
             _become_etcd(paths, program)
         if select.select([wake], [], [], POLL_S)[0]:

@@ -27,8 +27,11 @@ class SpareProcess:
         """Return whether the spare runs or is about to. If that is unknown, it may."""
         try:
             lock = os.open(self._paths.own("lock"), os.O_RDONLY | os.O_CLOEXEC)
-        except FileNotFoundError:
-            return False
+        except FileNotFoundError:  # it has never run, or somebody has removed its folder
+            try:
+                return bool(self._search())
+            except OSError:
+                return True
         except OSError:
             return True
         try:
@@ -69,21 +72,40 @@ class SpareProcess:
         for number in (signal.SIGTERM, signal.SIGKILL):
             if not self.is_running():
                 return True
-            self._signal(number)
+            noted = read_text(self._paths.own("lock")).strip()
+            with suppress(OSError):
+                for pid in [int(noted)] if noted.isdecimal() else self._search():
+                    self._signal(pid, number)
             for _ in range(round(STOP_TIMEOUT_S / POLL_S)):
                 if not self.is_running():
                     return True
                 await asyncio.sleep(POLL_S)
         return False
 
-    def _signal(self, number: int) -> None:
-        with suppress(OSError, ValueError):
-            pid = int(read_text(self._paths.own("lock")))
+    def _search(self) -> list[int]:
+        """Return the pids of this server's spare, without the help of the lock file."""
+        found, network = [], Path("/proc/self/ns/net").readlink()
+        for process in (each for each in Path("/proc").iterdir() if each.name.isdecimal()):
+            with suppress(OSError):
+                # The name comes first: reading the command line of a hung process can block.
+                if not read_text(process / "comm").startswith("etcd"):
+                    continue
+                is_here = (process / "ns/net").readlink() == network  # labs share their paths
+                if is_here and str(self._paths.own("etcd.yaml")) in _words(int(process.name)):
+                    found.append(int(process.name))
+        return found
+
+    def _signal(self, pid: int, number: int) -> None:
+        with suppress(OSError):
             descriptor = os.pidfd_open(pid)
             try:
                 # Read after the descriptor was opened, so the pid cannot belong to another process.
-                words = os.fsdecode(Path(f"/proc/{pid}/cmdline").read_bytes()).split("\0")
+                words = _words(pid)
                 if MODULE in words or str(self._paths.own("etcd.yaml")) in words:
                     signal.pidfd_send_signal(descriptor, number)
             finally:
                 os.close(descriptor)
+
+
+def _words(pid: int) -> list[str]:
+    return os.fsdecode(Path(f"/proc/{pid}/cmdline").read_bytes()).split("\0")

@@ -1,0 +1,1 @@
+"""Two real etcd members with the product's spare launcher and adapter, but without agents."""
