@@ -6,6 +6,7 @@ them to agents.
 
 import asyncio
 import json
+import os
 import shutil
 import socket
 from collections.abc import Awaitable, Callable, Iterable, Sequence
@@ -18,6 +19,7 @@ from reconciler import spare
 from reconciler.adapters.etcd.endpoints import Endpoint, TlsFiles
 from reconciler.adapters.etcd.failure import AttemptFailed
 from reconciler.adapters.etcd.member_files import LOOPBACK
+from reconciler.adapters.etcd.versions import ask_lines, line_of
 from reconciler.adapters.etcd.wire import Header, MemberStatus, Wire, prefix_end
 from reconciler.adapters.etcd.wire import Member as Voter
 from reconciler.config import AgentConfig
@@ -32,6 +34,9 @@ CONNECT_TIMEOUT_S = 0.02
 RESTART_S = 10.0
 """A supervisor gets this long to start the launcher before its absence is reported."""
 PLAN_EVERY_S = 60.0
+VERSIONS_EVERY_S = 10.0
+LOG_FILE_BYTES = 64_000_000
+"""etcd allocates each file of its write-ahead log in advance."""
 
 _T = TypeVar("_T")
 
@@ -64,6 +69,7 @@ class EtcdSpare:
         self._seen_at: float | None = None
         self._planned = "", float("-inf")
         self._new_term_for = 0
+        self._versions_due = "", float("-inf")
 
     async def close(self) -> None:
         for endpoint in self._endpoints.values():
@@ -125,7 +131,54 @@ class EtcdSpare:
         has_data = (paths.data(member) / "member" / "wal").is_dir()
         is_filled = spare.read_text(paths.own("filled")) == f"{member} {version}"
         problem = self._problem(version, has_plan=has_plan, absent_s=now - self._seen_at)
-        return SpareState(problem, has_data and is_filled, running, awake)
+        if not problem and not awake and not self._has_room(member, has_data=has_data):
+            problem = f"{paths.own('')} has too little free space for a copy of the store"
+        is_ready = has_data and is_filled and not await self._holds_back(version, awake=awake)
+        return SpareState(problem, is_ready, running, awake)
+
+    def _has_room(self, member: str, *, has_data: bool) -> bool:
+        """Return whether a snapshot fits, which a spare needs after a long sleep.
+
+        This keeps no reserve, because a problem forbids a failover.
+        """
+        try:
+            config = json.loads(spare.read_text(self._paths.member_config))
+            needed = Path(config["data-dir"], "member/snap/db").stat().st_size
+            arriving = self._paths.data(member).glob("member/snap/tmp*")
+            disk = os.statvfs(self._paths.own(""))
+            room = disk.f_bfree * disk.f_frsize + sum(each.stat().st_size for each in arriving)
+        except (OSError, ValueError, KeyError):
+            return True
+        return room >= needed + (0 if has_data else LOG_FILE_BYTES)
+
+    async def _holds_back(self, version: str, *, awake: bool) -> bool:
+        """Return whether the cluster's version waits only for the spare, after an upgrade.
+
+        The leader raises it when all voters answer, so the spare must be awake for some seconds.
+        """
+        now, (checked, due_at) = self._clock.now(), self._versions_due
+        is_due = version != checked or now >= due_at or (awake and due_at < float("inf"))
+        if not is_due or not spare.is_tested(version):
+            return False
+        own = await ask_lines(self._url(LOOPBACK), self._agent, CALL_TIMEOUT_S)
+        if own is not None and own.cluster >= line_of(version):
+            self._versions_due = version, float("inf")
+            return False
+        if own is not None and own.member > own.cluster and await self._all_newer(own.cluster):
+            self._versions_due = version, now
+            return True
+        self._versions_due = version, now + VERSIONS_EVERY_S
+        return False
+
+    async def _all_newer(self, line: tuple[int, ...]) -> bool:
+        """Return whether both real members answer, and run a newer release line than this."""
+
+        async def is_newer(voter: Voter) -> bool:
+            asked = (ask_lines(url, self._agent, CALL_TIMEOUT_S) for url in voter.client_urls)
+            return any(each and each.member > line for each in await asyncio.gather(*asked))
+
+        voters = [v for v in await self._call(self._url(LOOPBACK), _voters) or () if not v.is_spare]
+        return bool(voters) and all(await asyncio.gather(*map(is_newer, voters)))
 
     def _problem(self, version: str, *, has_plan: bool, absent_s: float) -> str:
         if not version or absent_s > RESTART_S:
