@@ -214,7 +214,6 @@ def upgrade(pair: Pair, server: Server, release: Release) -> None:
     until(lambda: server.paths.own("version").read_text() != version, "the launcher notices")
     server.call("write", "upgraded")
     assert not pair.state(server).ready
-    pair.rehearse(server)
 
 
 def test_a_pair_fails_over_during_an_upgrade_and_ends_on_the_new_version(tmp_path: Path) -> None:
@@ -223,9 +222,12 @@ def test_a_pair_fails_over_during_an_upgrade_and_ends_on_the_new_version(tmp_pat
     old, new = sorted(RELEASES, key=lambda each: launcher.version([each.etcd]))
     with running_pair(tmp_path, old) as pair:
         upgrade(pair, pair.n1, new)
+        pair.rehearse(pair.n1)
         assert {cut_once(pair, 1, number).victim for number in (1, 2, 3)} == {"n1", "n2"}
         assert pair.n1.call("cluster_line") == launcher.version([old.etcd])[:2]
         upgrade(pair, pair.n2, new)
+        until(lambda: not pair.state(pair.n1).ready, "n1 sees that the version waits for the spare")
+        pair.rehearse(pair.n2)
         for server in pair.servers:
             assert server.call("cluster_line") == launcher.version([new.etcd])[:2]
             until(lambda: pair.state(server).ready, "no more rehearsal is due")  # noqa: B023

@@ -15,9 +15,11 @@ from pathlib import Path
 import pytest
 
 from reconciler import spare
+from reconciler.adapters.etcd.spare import EtcdSpare
 from reconciler.adapters.linux import spare_process
 from reconciler.adapters.linux.spare_process import SpareProcess
-from tests.support.lab.etcd_cluster import RELEASES
+from reconciler.config import AgentConfig
+from tests.support.lab.etcd_cluster import RELEASES, LoopClock
 from tests.support.spare.rig import until
 
 MEMBER = "abc1"
@@ -136,7 +138,15 @@ def test_the_spare_starts_only_once_nothing_forbids_it(machine: Machine, obstacl
 def test_the_spare_does_not_start_on_an_untested_line(machine: Machine, version: str) -> None:
     (machine.root / "reports").write_text(version)
     assert not machine.does_start(machine.launch())
-    assert machine.paths.own("version").read_text() == version
+    config = AgentConfig(  # without certificates, so nothing is asked
+        cluster="pair", server="n1", endpoints=("https://127.0.0.1:1",), pki_directory=machine.root
+    )
+    state = asyncio.run(
+        EtcdSpare(config, machine.paths, machine.process, LoopClock()).state(MEMBER)
+    )
+    assert (
+        state.problem == f"the spare member is tested with etcd 3.4 and 3.5, but etcd is {version}"
+    )
 
 
 def test_a_version_that_was_not_learned_is_asked_for_again(machine: Machine) -> None:

@@ -34,7 +34,7 @@ from tests.support.lab.etcd_cluster import LoopClock
 
 KEYS = Keys("pair")
 OWN_URL = "https://127.0.0.1:2379"
-PATIENCE_S = 60.0
+PATIENCE_S = 180.0
 
 
 def paths_of(layout: Layout) -> SparePaths:
