@@ -102,7 +102,7 @@ CODES: dict[str, str] = {
     "E0202": "the dependencies of resources form a cycle",
     "E0203": "a resource depends on a resource of another group",
     "E0204": "the specs do not have exactly one Cluster",
-    "E0205": "no server may run the group",
+    "E0205": "no server may run the group, or it lists a witness",
     "E0206": "a monitor is configured so that it would never run a probe",
     "E0207": "a monitor does not support the type of its resource",
     "E0208": "relations between groups contradict each other",

@@ -8,7 +8,7 @@ from pydantic import AfterValidator, Field
 from specs.declaration import live_field, server_field
 from specs.document import Document, Model
 from specs.loading.yaml_text import Path
-from specs.scalars import Address, Duration, Name
+from specs.scalars import Address, Duration, Name, Port
 
 
 class FencingSpec(Model):
@@ -109,6 +109,19 @@ class ServerSpec(Model):
         "there.",
         default=None,
         default_text="none: nothing resets a hanging server",
+    )
+    witness: bool = server_field(
+        "Whether the server only votes. A witness runs no group, needs no fence device, and its "
+        "address may be outside the network that it is listed under. `cluster join --witness` "
+        "sets this.",
+        default=False,
+    )
+    heartbeat_port: Port | None = live_field(
+        "UDP port on which a witness receives heartbeats. It lets one machine be the witness of "
+        "several clusters.",
+        default=None,
+        example=7410,
+        default_text="the port of the other servers",
     )
 
 

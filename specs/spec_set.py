@@ -152,7 +152,7 @@ class SpecSet:
     def eligible_servers(self, group: str) -> tuple[str, ...]:
         """Return the servers that may run the group, the preferred ones first.
 
-        Raises KeyError for an unknown group. Names without a Server are left out.
+        Raises KeyError for an unknown group. Witnesses and names without a Server are left out.
         """
         spec = self.groups[group].spec
         if spec.servers is not None:
@@ -162,4 +162,5 @@ class SpecSet:
             wanted = [name for found in known if found for name in found.spec.servers]
         else:
             wanted = self.servers
-        return tuple(name for name in dict.fromkeys(wanted) if name in self.servers)
+        names = (name for name in dict.fromkeys(wanted) if name in self.servers)
+        return tuple(name for name in names if not self.servers[name].spec.witness)

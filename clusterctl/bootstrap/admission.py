@@ -17,6 +17,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from clusterctl.bootstrap import certificates, departed, etcd_member, renewal, tokens
 from clusterctl.bootstrap.pairing import Members, PairChange
+from clusterctl.bootstrap.witness_spec import WitnessSpecs
 from clusterctl.host.facts import Facts, by_network
 from clusterctl.host.layout import BootstrapError
 from reconciler.adapters.etcd.admin import EtcdMember, MemberAway, NotCaughtUp, TooManyLearners
@@ -34,7 +35,8 @@ log = logging.getLogger("enrolment")
 class EnrolRequest(BaseModel):
     """A request to join, with the server's name, its addresses and its signing requests.
 
-    The address in the store's network comes first.
+    The address in the store's network comes first. A witness names its `witness_port`, on which it
+    serves the store's clients and receives heartbeats. The next port is its member's peer port.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -46,6 +48,7 @@ class EnrolRequest(BaseModel):
     addresses: tuple[str, ...] = Field(min_length=1, max_length=16)
     requests: dict[str, str]
     has_store_data: bool = False
+    witness_port: int | None = Field(default=None, ge=1024, le=65534)
 
 
 class RenewRequest(BaseModel):
@@ -132,6 +135,7 @@ class Enrolment:
         self._admin = admin
         self._keys = Keys(facts.cluster)
         self._pair = PairChange(store, admin, self._keys)
+        self._witnesses = WitnessSpecs(store, facts)
         self._one_at_a_time = asyncio.Lock()
         self.joining = asyncio.Event()
         self.replaced = asyncio.Event()  # behind the endpoints is another, restored store
@@ -178,10 +182,14 @@ class Enrolment:
                 "the request must contain certificate signing requests for server, agent and "
                 "optionally admin"
             )
+        if request.witness_port and ("admin" in wanted or len(request.addresses) > 1):
+            raise BootstrapError("a witness has one address, and no administrator's certificate")
         digest = certificates.public_key_digest(wanted["agent"])
         token = await self._admit(request, digest, wanted)
         await etcd_member.admit_agent(self._admin, self._keys, request.server)
         initial, endpoints = await self._store_member(request, replace=token.replace)
+        if request.witness_port:
+            await self._witnesses.add(request.server, request.addresses[0], request.witness_port)
         signed = {
             "server": certificates.sign_server(
                 self._authority, wanted["server"], request.server, request.addresses
@@ -299,7 +307,10 @@ class Enrolment:
             raise BootstrapError(f"this cluster does not know the token; {tokens.NEXT}")
         token = tokens.StoredToken.from_bytes(found.value)
         token.check(request.secret, request.server, all_keys, time.time())
-        by_network(self._facts.networks, request.addresses)
+        if request.witness_port:
+            await self._check_witness(request, request.witness_port)
+        else:
+            by_network(self._facts.networks, request.addresses)
         record_key = self._keys.token(f"server-{request.server}")
         previous = await self._store.get(record_key)
         await self._refuse_taken(request, digest, previous.value if previous else None, token)
@@ -329,6 +340,27 @@ class Enrolment:
         if not result.succeeded:
             raise Busy("the token was used by another server at the same moment; try again")
         return token
+
+    async def _check_witness(self, request: EnrolRequest, port: int) -> None:
+        """Refuse a witness that could not vote or get its spec, before anything has changed."""
+        url = self._peer_url(request)
+        others = [each for each in await self._admin.members() if url not in each.peer_urls]
+        if any(each.name == request.server for each in others):
+            raise BootstrapError(
+                f"{request.server} is a store member with another address or port; first: "
+                f"clusterctl cluster leave {request.server}"
+            )
+        if len(others) >= STORE_MEMBER_LIMIT:
+            raise BootstrapError(
+                f"the store already has {STORE_MEMBER_LIMIT} members, so a witness would not vote"
+            )
+        await self._witnesses.check(request.server, request.addresses[0], port)
+
+    def _peer_url(self, request: EnrolRequest) -> str:
+        facts = self._facts
+        if request.witness_port:
+            facts = facts.model_copy(update={"peer_port": request.witness_port + 1})
+        return etcd_member.peer_url(request.addresses[0], facts)
 
     async def _refuse_taken(
         self,
@@ -363,7 +395,7 @@ class Enrolment:
 
         The member list is None if the new server does not become a store member.
         """
-        url = etcd_member.peer_url(request.addresses[0], self._facts)
+        url = self._peer_url(request)
         members = await self._admin.members()
         mine = next((each for each in members if url in each.peer_urls), None)
         if mine is not None and mine.name and not request.has_store_data:

@@ -152,10 +152,11 @@ async def _until_files_change(layout: Layout, opened: list[int], busy: Callable[
 def main() -> int:
     parser = argparse.ArgumentParser(prog="clusterctl-enrolment", description=__doc__)
     parser.add_argument("--root", type=Path, default=Path("/"), help=argparse.SUPPRESS)
+    parser.add_argument("--witness-of", default="", metavar="CLUSTER", help="run for a witness")
     arguments = parser.parse_args()
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     try:
-        asyncio.run(run(Layout(arguments.root)))
+        asyncio.run(run(Layout(arguments.root, arguments.witness_of)))
     except (BootstrapError, StoreError, OSError) as error:
         log.error("%s", error)
         return 1

@@ -92,6 +92,15 @@ def write_access(
 ) -> None:
     """Write agent.yaml for the agent and context.yaml for clusterctl."""
     config = AgentConfig(cluster=cluster, server=server, endpoints=endpoints)
+    if layout.witness_of:
+        paths = {
+            "pki_directory": layout.pki,
+            "state_directory": layout.state,
+            "run_directory": layout.run,
+            "cluster_key_file": layout.cluster_key,
+            "boot_id_file": layout.run / "boot-id",
+        }
+        config = config.model_copy(update=paths)
     write_file(layout.agent_config, dump_config(config))
     if admin:
         write_file(layout.context, context_text(cluster, endpoints, Path("pki")))

@@ -26,6 +26,7 @@ from clusterctl.bootstrap import (
     pair_remains,
     renewal,
     restoring,
+    witness_machine,
 )
 from clusterctl.bootstrap.certificates import CA_KEYS
 from clusterctl.bootstrap.first_server import (
@@ -69,21 +70,27 @@ async def join(
     addresses: Sequence[str],
     *,
     discard_store: bool = False,
+    port: int | None = None,
 ) -> tuple[Identity, bool]:
     """Enrol this machine and write all files.
 
-    Return its identity, and whether it has a store member.
+    Return its identity, and whether it has a store member. `port` is the first port of a witness;
+    by default a free one is chosen.
     """
-    layout.prepare()
     require_local(addresses)
     ca, ports = await _fetch_ca(token)
+    layout.prepare()
     _refuse_other_cluster(layout, ca)
+    names, more = ["server", "agent", "admin"], {}
+    if layout.witness_of:
+        port = witness_machine.reserve_port(layout, addresses[0], port)
+        names, ports, more = names[:2], [port, port + 1], {"witness_port": port}
     if discard_store:
         restoring.set_aside(layout)
         pair_remains.give_up_mirrors(layout)
         await pair_remains.set_aside(layout)
     etcd_member.require_free_ports(layout, addresses, ports)
-    keys = {name: certificates.stored_key(layout, name) for name in ("server", "agent", "admin")}
+    keys = {name: certificates.stored_key(layout, name) for name in names}
     answer = await _enrol(
         token,
         ca,
@@ -97,8 +104,11 @@ async def join(
                 name: certificates.make_request(key).decode() for name, key in keys.items()
             },
             "has_store_data": (layout.etcd_data / "member").exists(),
+            **more,
         },
     )
+    if layout.witness_of:
+        answer["facts"] |= {"client_port": ports[0], "peer_port": ports[1]}
     identity = Identity(server, tuple(addresses))
     restoring.abandon(layout)
     _write(layout, ca, identity, answer)
@@ -106,6 +116,12 @@ async def join(
 
 
 def _refuse_other_cluster(layout: Layout, ca: bytes) -> None:
+    is_witness = bool(layout.witness_of) and layout.agent_config.exists()
+    if is_witness and _identity(layout) != cluster_identity(ca):
+        raise BootstrapError(
+            f"this machine is the witness of another cluster named {layout.witness_of}; if it "
+            f"has left that cluster, first remove {layout.configuration} and {layout.state}"
+        )
     if not layout.key("ca").exists() or not layout.certificate("ca").exists():
         return
     if _identity(layout) != cluster_identity(ca):
@@ -276,6 +292,8 @@ async def _enrol(token: JoinToken, ca: bytes, request: dict[str, Any]) -> dict[s
         answer = await _ask_any(token.endpoints, context, request)
         if "error" not in answer:
             return answer
+        if str(answer["error"]).startswith("the request is not valid: witness_port"):
+            raise BootstrapError("the cluster is too old for --witness: upgrade its servers first")
         if not answer.get("retry") or asyncio.get_running_loop().time() > deadline:
             raise BootstrapError(str(answer["error"]))
         await asyncio.sleep(0.2 + random.random() * 0.2)  # noqa: S311 (jitter, not a secret)

@@ -11,13 +11,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from clusterctl.actions.operations import who
-from clusterctl.bootstrap import departed, pair_requests
+from clusterctl.bootstrap import departed, pair_requests, witness_machine, witness_spec
 from clusterctl.bootstrap.certificates import agent_user
 from clusterctl.bootstrap.pair_members import fork_of
 from clusterctl.bootstrap.pairing import PairChange
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import Ref
+from clusterctl.host.layout import Layout
 from clusterctl.views.cluster_state import read_run, read_stored_specs
 from clusterctl.views.stored import StoredRecords
 from reconciler.adapters.etcd.admin import EtcdAdmin
@@ -74,7 +75,11 @@ async def leave(
     pair = PairChange(connection.store, admin, connection.keys)
     if (before := await pair.read()) is not None:
         pair_requests.refuse(fork_of(before))
-    refuse_needed(server, records)
+    stop = STOP
+    if await witness_spec.joined_as_witness(connection, types, server):
+        agent = witness_machine.units_of(Layout(witness_of=connection.keys.cluster))[1]
+        stop = f"systemctl disable --now {agent}"
+    refuse_needed(server, records, stop)
     health = await connection.store.members(timeout_s=connection.settings.timeout_s)
     refuse_last_ca_key(server, records, health, joined=joined is not None)
     left = members_left(server, names, health)
@@ -102,7 +107,7 @@ async def leave(
     return left
 
 
-def refuse_needed(server: str, records: StoredRecords) -> None:
+def refuse_needed(server: str, records: StoredRecords, stop: str = STOP) -> None:
     """Raise `Failure` (exit 5) if the cluster still needs the server.
 
     The error suggests a command.
@@ -116,7 +121,7 @@ def refuse_needed(server: str, records: StoredRecords) -> None:
         raise Failure(text, ExitCode.REFUSED, f"clusterctl fence confirm {server}")
     if server in records.sessions:
         text = f"refused: {server} has a session, which ends some seconds after its agent stops"
-        raise Failure(text, ExitCode.REFUSED, f"on {server}: {STOP}; then repeat this command")
+        raise Failure(text, ExitCode.REFUSED, f"on {server}: {stop}; then repeat this command")
 
 
 def refuse_last_ca_key(

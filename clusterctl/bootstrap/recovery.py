@@ -256,7 +256,9 @@ async def _servers(store: Store, keys: Keys) -> tuple[dict[str, set[str]], tuple
 
 async def _ask(layout: Layout, keys: Keys, addresses: Collection[str]) -> Peer:
     facts = read_facts(layout.cluster_facts)
-    endpoints = [etcd_member.client_url(address, facts) for address in sorted(addresses)]
+    # A witness has its own port, which only the list of members names.
+    listed = {urlsplit(url).hostname: url for url in load_config(layout.agent_config).endpoints}
+    endpoints = [listed.get(one) or etcd_member.client_url(one, facts) for one in sorted(addresses)]
     if not any(await asyncio.gather(*map(machine_answers, endpoints))):
         return Peer(answers=False)
     store = open_store(layout, keys.cluster, endpoints)

@@ -13,6 +13,7 @@ from reconciler.files import replace_file
 ENROLMENT_PORT = 7401
 CLIENT_PORT = 2379
 PEER_PORT = 2380
+WITNESSES = "clusterctl-witness"
 
 
 class BootstrapError(Exception):
@@ -24,13 +25,22 @@ class BootstrapError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """All paths of one server. `root` is / except in tests."""
+    """All paths of one server. `root` is / except in tests.
+
+    `witness_of` names the cluster if the server is a witness. One machine can be the witness of
+    several clusters, so each has its own directories.
+    """
 
     root: Path = Path("/")
+    witness_of: str = ""
+
+    @property
+    def _folder(self) -> str:
+        return f"{WITNESSES}/{self.witness_of}" if self.witness_of else "clusterctl"
 
     @property
     def configuration(self) -> Path:
-        return self.root / "etc/clusterctl"
+        return self.root / "etc" / self._folder
 
     @property
     def pki(self) -> Path:
@@ -66,7 +76,11 @@ class Layout:
 
     @property
     def state(self) -> Path:
-        return self.root / "var/lib/clusterctl"
+        return self.root / "var/lib" / self._folder
+
+    @property
+    def run(self) -> Path:
+        return self.root / "run" / self._folder
 
     @property
     def etcd_data(self) -> Path:
@@ -82,6 +96,24 @@ class Layout:
 
     def key(self, name: str) -> Path:
         return self.pki / f"{name}.key"
+
+    def witnesses(self) -> list["Layout"]:
+        """Return the layouts of this machine's witnesses, even if they have not joined yet."""
+        found = sorted((self.root / "etc" / WITNESSES).glob("*/"))
+        return [Layout(self.root, directory.name) for directory in found]
+
+    def of_cluster(self, cluster: str | None) -> "Layout":
+        """Return the layout that a command on this machine refers to. Raises `BootstrapError`."""
+        if self.agent_config.exists():
+            return self
+        witnesses = [each for each in self.witnesses() if each.agent_config.exists()]
+        chosen = [each for each in witnesses if cluster in (None, each.witness_of)]
+        if witnesses and len(chosen) != 1:
+            names = ", ".join(each.witness_of for each in witnesses)
+            raise BootstrapError(
+                f"this machine is a witness of {names}: name one of them with --cluster"
+            )
+        return chosen[0] if chosen else self
 
     def prepare(self) -> None:
         """Create the directories, accessible to root only."""

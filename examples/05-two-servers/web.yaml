@@ -4,7 +4,7 @@ apiVersion: clusterctl/v1
 kind: Group
 metadata: {name: web}
 spec:
-  servers: [n1, n2] # never on the witness
+  servers: [n1, n2] # in order of preference
 ---
 apiVersion: clusterctl/v1
 kind: Resource

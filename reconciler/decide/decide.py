@@ -475,7 +475,7 @@ def barrier_reason(snapshot: Snapshot) -> str | None:
             return None
     missing = [
         name
-        for name in sorted(snapshot.specs.servers)
+        for name in snapshot.specs.workers
         if standing(snapshot, name) in (Standing.OFFLINE, Standing.STORE_ISOLATED, Standing.FENCED)
         or _never_heard(snapshot, name)
     ]

@@ -131,19 +131,26 @@ class Specs:
         return self._resources.get(group, {})
 
     def servers_of(self, group: str) -> tuple[str, ...]:
-        """Return the group's servers in order of preference; by default all servers, by name."""
+        """Return the group's servers in order of preference; by default `workers`."""
         if (found := self.groups.get(group)) is None:
             return ()
         if found.spec.servers is not None:
             return tuple(dict.fromkeys(found.spec.servers))
         if found.spec.server_groups is not None:
             known = (self.server_groups.get(name) for name in found.spec.server_groups)
-            return tuple(dict.fromkeys(s for one in known if one for s in one.spec.servers))
-        return self._all_servers
+            listed = (s for one in known if one for s in one.spec.servers)
+            return tuple(dict.fromkeys(s for s in listed if s not in self.witnesses))
+        return self.workers
 
     @cached_property
-    def _all_servers(self) -> tuple[str, ...]:
-        return tuple(sorted(self.servers))
+    def witnesses(self) -> frozenset[str]:
+        """The servers that only vote, in the store and in the majority of heartbeats."""
+        return frozenset(name for name, one in self.servers.items() if one.spec.witness)
+
+    @cached_property
+    def workers(self) -> tuple[str, ...]:
+        """All servers but the witnesses, by name."""
+        return tuple(sorted(self.servers.keys() - self.witnesses))
 
     @cached_property
     def health_monitors(self) -> tuple[Monitor, ...]:

@@ -59,10 +59,15 @@ class MonitorLoop:
         specs = self._state.specs
         if specs is None:
             return
+        me = self._state.me
         wanted = {
             name: monitor
             for name, monitor in specs.monitors.items()
-            if monitor.spec.servers is None or self._state.me in monitor.spec.servers
+            if (
+                me not in specs.witnesses
+                if monitor.spec.servers is None
+                else me in monitor.spec.servers
+            )
         }
         for name, (monitor, task) in tuple(self._tasks.items()):
             if wanted.get(name) != monitor or task.done():

@@ -105,6 +105,7 @@ class PulseSetup:
         timing = specs.timing
         self._deadline = self._dead_man(timing.dead_man)
         addresses = {name: server.spec.addresses for name, server in specs.servers.items()}
+        ports = {name: port for name, s in specs.servers.items() if (port := s.spec.heartbeat_port)}
         networks = [n.name for n in specs.cluster.spec.networks if n.heartbeat]
         try:
             keys = json.loads(self._config.cluster_key_file.read_text())["keys"]
@@ -127,7 +128,7 @@ class PulseSetup:
                 neighbours=specs.cluster.spec.heartbeat_neighbours or 0,
                 paths={
                     **heartbeat_paths(
-                        self._state.me, networks, addresses, self._config.heartbeat_port
+                        self._state.me, networks, addresses, self._config.heartbeat_port, ports
                     ),
                     **device_paths(
                         self._state.me,

@@ -40,7 +40,9 @@ class SelfTests:
         state = self._state
         while True:
             await state.clock.sleep(state.jitter(POLL_S))
-            servers = near(state.specs, state.me, state.specs.servers) if state.specs else []
+            specs, servers = state.specs, []
+            if specs is not None and state.me not in specs.witnesses:  # it reaches no device
+                servers = near(specs, state.me, specs.servers)
             known = {(name, level) for name in servers for level in range(len(self._levels(name)))}
             for gone in set(self.results) - known:
                 del self.results[gone]

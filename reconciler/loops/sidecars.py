@@ -61,7 +61,7 @@ class Sidecars:
             while True:
                 changed.clear()
                 specs = self._state.specs
-                if specs is not None and specs.notifiers:
+                if specs is not None and specs.notifiers and not self._is_witness():
                     notices = notices or tasks.create_task(self._keep(NOTICES, for_notices))
                 elif notices is not None:
                     notices.cancel()
@@ -70,6 +70,13 @@ class Sidecars:
                     await self._forget(before, specs)
                 before = specs
                 await changed.wait()
+
+    def _is_witness(self) -> bool:
+        """Return whether this is a witness, which lacks secrets and shares its machine's ports."""
+        return self._state.specs is not None and self._state.me in self._state.specs.witnesses
+
+    def _has_listeners(self) -> bool:
+        return bool(self._state.specs and self._state.specs.listeners) and not self._is_witness()
 
     @asynccontextmanager
     async def _listening(self) -> AsyncIterator[None]:
@@ -103,7 +110,7 @@ class Sidecars:
             if self._api_socket is not None:
                 loop.add_reader(self._api_socket, on_client)
                 stack.callback(loop.remove_reader, self._api_socket)
-            while not (has_client.is_set() or (self._state.specs and self._state.specs.listeners)):
+            while not (has_client.is_set() or self._has_listeners()):
                 self._web_wanted.clear()
                 await self._web_wanted.wait()
 
@@ -207,7 +214,9 @@ class Sidecars:
             api_socket=api_socket,
             config=self._config,
             revision=specs.revision,
-            listeners={name: one.spec for name, one in specs.listeners.items()},
+            listeners={
+                name: one.spec for name, one in specs.listeners.items() if self._has_listeners()
+            },
             notifiers={name: one.spec for name, one in specs.notifiers.items()},
             servers={name: one.spec for name, one in specs.servers.items()},
             groups={name: one.spec.group for name, one in specs.resources.items()},
@@ -217,8 +226,9 @@ class Sidecars:
         if not snapshot.specs.notifiers:
             return Outlook()
         found = {name: standing(snapshot, name) for name in sorted(snapshot.specs.servers)}
+        senders = snapshot.specs.workers
         return Outlook(
-            online=tuple(n for n in found if found[n] in (Standing.ONLINE, Standing.SUSPECT)),
+            online=tuple(n for n in senders if found[n] in (Standing.ONLINE, Standing.SUSPECT)),
             troubled=tuple(
                 name
                 for name, where in found.items()

@@ -43,12 +43,12 @@ def _servers(specs: SpecSet, networks: dict[str, NetworkSpec]) -> Iterator[SpecP
                 near = suggestion(network, networks)
                 message = f"the Cluster has no network {network!r}{near}"
                 yield item.problem(path, message, "E0303", at="key")
-            elif not _inside(address, networks[network].cidr):
+            elif not server.spec.witness and not _inside(address, networks[network].cidr):
                 message = f"{address} is outside network {network!r}, {networks[network].cidr}"
                 yield item.problem(path, message, "E0302")
         given = server.spec.addresses
         for network in networks:
-            if network not in given:
+            if network not in given and not server.spec.witness:
                 message = (
                     f"the server has no address in network {network!r}: it cannot send heartbeats "
                     "or run groups on that network"

@@ -116,7 +116,7 @@ def _quorum(specs: SpecSet) -> str:
 
 def _fencing(specs: SpecSet) -> Iterator[SpecProblem]:
     for name, server in specs.servers.items():
-        if server.spec.fencing is not None:
+        if server.spec.fencing is not None or server.spec.witness:
             continue
         advice = advice_without_bmc(specs, name)
         if advice or server.spec.watchdog is None:

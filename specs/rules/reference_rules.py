@@ -29,13 +29,22 @@ def check_references(specs: SpecSet) -> Iterator[SpecProblem]:
 
 
 def check_eligible(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield a problem for each group that no server may run."""
+    """Yield a problem for each group that no server may run, or that lists a witness."""
     for name, group in specs.groups.items():
-        if specs.eligible_servers(name):
+        item = specs.objects[ObjectRef("Group", name)]
+        listed = enumerate(group.spec.servers or ())
+        witnesses = [
+            (n, s) for n, s in listed if s in specs.servers and specs.servers[s].spec.witness
+        ]
+        for number, server in witnesses:
+            message = f"{server} is a witness, which runs no group: remove it from this list"
+            yield item.problem(("spec", "servers", number), message, "E0205")
+        if witnesses or specs.eligible_servers(name):
             continue
         key = "serverGroups" if group.spec.server_groups is not None else "servers"
         reason = "none of its servers exists" if specs.servers else "the specs contain no Server"
-        item = specs.objects[ObjectRef("Group", name)]
+        if any(server.spec.witness for server in specs.servers.values()):
+            reason = "each of its servers is missing or a witness"
         yield item.problem(("spec", key), f"no server may run this group: {reason}", "E0205")
 
 

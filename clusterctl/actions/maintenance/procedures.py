@@ -79,10 +79,16 @@ async def plan_procedure(
     require_new_agents(records, f"`{order.kind}`")
     _require_free(records.procedures.get(CLUSTER))
     snapshot = await snapshot_of(connection, effective(types, cluster.stored), records)
+    if named := sorted(snapshot.specs.witnesses.intersection(order.servers)):
+        text = (
+            f"refused: {named[0]} is a witness, whose machine may serve other clusters too; update "
+            "or reboot it by hand while the other servers are online"
+        )
+        raise Failure(text, ExitCode.REFUSED, "clusterctl status")
     procedure = Procedure(
         id=secrets.token_hex(4),
         kind=order.kind,
-        servers=order.servers or tuple(sorted(snapshot.specs.servers)),
+        servers=order.servers or snapshot.specs.workers,
         who=who(),
         generation=_generation(records),
         homes={g: home for g in snapshot.specs.groups if (home := online_on(snapshot, g))},

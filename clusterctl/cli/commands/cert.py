@@ -35,7 +35,7 @@ def status(cli: CliContext, output: str) -> ExitCode:
 
     now = datetime.now(UTC)
     try:
-        rows = _own(Layout(), now)
+        rows = _own(Layout().of_cluster(cli.choice.cluster), now)
     except BootstrapError as error:
         raise Failure(str(error), ExitCode.FAILED) from error
     others, problem = asyncio.run(_others(cli, rows[0]["server"], now))
@@ -116,7 +116,8 @@ async def _others(cli: CliContext, own: str, now: datetime) -> tuple[list[dict[s
     "--timeout", "timeout_s", type=SECONDS, default="60s", help="Time to wait for the renewal."
 )
 @output_option("text", "json")
-def renew(timeout_s: float, output: str) -> ExitCode:
+@click.pass_obj
+def renew(cli: CliContext, timeout_s: float, output: str) -> ExitCode:
     """Renew this server's certificates, even if they have expired.
 
     A server without the CA key requests its certificates from a server that has the key, so renew
@@ -125,8 +126,8 @@ def renew(timeout_s: float, output: str) -> ExitCode:
     """
     from clusterctl.host.layout import BootstrapError, Layout
 
-    layout = Layout()
     try:
+        layout = Layout().of_cluster(cli.choice.cluster)
         names = asyncio.run(asyncio.wait_for(_renew(layout), timeout_s))
     except TimeoutError:
         text = f"no enrolment service answered within {timeout_s:.0f} s"

@@ -81,7 +81,7 @@ def init(
     TLS. If the units are not installed, your own supervisor must start etcd while this command
     waits. If this command is interrupted, run it again.
     """
-    from clusterctl.bootstrap import first_server, units
+    from clusterctl.bootstrap import first_server, units, witness_machine
     from clusterctl.host.facts import Facts
     from clusterctl.host.layout import Layout
     from specs.cluster import PROFILES
@@ -102,6 +102,7 @@ def init(
         peer_port=store_ports[1],
     )
     layout = Layout()
+    witness_machine.refuse_mixed_use(layout)
     installed = units.are_installed()
     if installed:
         units.refuse_foreign_etcd()
@@ -225,6 +226,18 @@ async def _token(layout: Any, request: _TokenRequest) -> str:
     is_flag=True,
     help="Move this server's old etcd data aside, in order to join a restored store.",
 )
+@click.option(
+    "--witness",
+    is_flag=True,
+    help="Join as a witness, which only votes. Its one address may be in any network.",
+)
+@click.option(
+    "--port",
+    type=click.IntRange(1024, 65534),
+    default=None,
+    help="A witness uses this port (TCP and UDP) and the next one (TCP). Default: the first free "
+    "ones from 7410.",
+)
 @output_option("text", "json")
 @explained
 def join(
@@ -233,6 +246,8 @@ def join(
     addresses: tuple[str, ...],
     wait_s: float,
     discard_store: bool,
+    witness: bool,
+    port: int | None,
     output: str,
 ) -> None:
     """Join this server to a cluster.
@@ -241,36 +256,49 @@ def join(
     users of this machine can see command arguments. If the server has already joined, nothing is
     changed.
     """
-    from clusterctl.bootstrap import first_server, joining, tokens, units
+    from clusterctl.bootstrap import first_server, joining, tokens, units, witness_machine
     from clusterctl.host.layout import Layout
 
     _checked_name(server, "--server")
+    if port is not None and not witness:
+        raise Failure("--port is only for --witness", ExitCode.USAGE)
+    if witness and len(addresses) > 1:
+        raise Failure("a witness has exactly one --address", ExitCode.USAGE)
     if token == "-":  # noqa: S105 (the usual name of standard input)
         token = sys.stdin.read(TOKEN_LIMIT)
-    layout = Layout()
     installed = units.are_installed()
-    if installed:
+    if installed and not witness:
         units.refuse_foreign_etcd()
     decoded = tokens.decode(token)
+    _checked_name(decoded.cluster, "TOKEN")  # it becomes part of a witness's paths
+    layout = Layout(witness_of=decoded.cluster if witness else "")
+    witness_machine.refuse_mixed_use(layout)
+    etcd, agent, *others = witness_machine.units_of(layout)
     identity = first_server.Identity(server, addresses)
     changed = not _run(joining.has_joined(layout, decoded, identity, discard_store=discard_store))
     member = layout.etcd_config.exists()
     if changed:
         if discard_store and installed:
-            units.stop([units.ETCD])
+            units.stop([etcd])
         identity, member = _run(
-            joining.join(layout, decoded, server, addresses, discard_store=discard_store)
+            joining.join(layout, decoded, server, addresses, discard_store=discard_store, port=port)
         )
         if discard_store and installed:
-            units.restart([units.AGENT])
+            units.restart([agent])
     if installed:
-        units.start([*([units.ETCD] if member else []), units.AGENT, units.ENROLMENT, units.DRAIN])
+        units.start([*([etcd] if member else []), agent, *others])
     voting = False
     if member and changed and wait_s > 0:
         if output == "text":
-            _say_waiting(layout.configuration, installed)
+            _say_waiting(layout.configuration, installed, witness_machine.how_to_start(layout))
         _wait_for_vote(layout, identity, wait_s, installed=installed)
         voting = True
+    text = f"{server} has joined" + (", and its etcd is a voting member" if voting else "")
+    more = {}
+    if witness:
+        first = witness_machine.reserve_port(layout, addresses[0], port)
+        more = {"witness": True, "port": first}
+        text += f"\nthe witness uses TCP {first} and {first + 1}, and UDP {first}"
     _report(
         output,
         {
@@ -278,8 +306,9 @@ def join(
             "addresses": list(identity.addresses),
             "storeMember": member,
             "changed": changed,
+            **more,
         },
-        f"{server} has joined" + (", and its etcd is a voting member" if voting else ""),
+        text,
     )
 
 
@@ -298,19 +327,23 @@ def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
     SERVER must run no groups (`clusterctl drain SERVER`), and its agent must be stopped. The
     remaining servers must keep the store's quorum. If this command is interrupted, run it again.
     """
-    from clusterctl.bootstrap import departed
+    from clusterctl.bootstrap import departed, witness_machine
+    from clusterctl.host.layout import Layout
 
-    name = server
+    name, witness = server, None
     if said != name:
         text = f"refused: {name} would leave permanently. Confirm by repeating its name"
         raise Failure(text, ExitCode.REFUSED, f"--yes-i-mean {name}")
     steps: list[str] = []
 
     async def work() -> int:
-        from clusterctl.bootstrap import leaving
+        from clusterctl.bootstrap import leaving, witness_spec
 
+        nonlocal witness
         async with connected(cli) as connection:
             settings = connection.settings
+            if await witness_spec.joined_as_witness(connection, cli.types(), name):
+                witness = Layout(witness_of=settings.cluster)
             admin = leaving.open_admin(settings.endpoints, settings.tls)
             try:
                 return await leaving.leave(connection, admin, cli.types(), name, steps.append)
@@ -318,9 +351,11 @@ def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
                 await admin.close()
 
     left = _run(work())
-    wipe = "systemctl disable --now clusterctl-etcd clusterctl-enrolment"
+    wipe = (
+        "systemctl disable --now clusterctl-etcd clusterctl-enrolment, then remove /etc/clusterctl"
+    )
     todo = [
-        f"on {name}: {wipe}, then remove /etc/clusterctl",
+        f"on {name}: {witness_machine.how_to_remove(witness) if witness else wipe}",
         f"to invalidate the server's keys: {departed.rotate_command(cli.settings().cluster)}",
     ]
     if left == 2:
@@ -339,22 +374,23 @@ def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
     "unavailable meanwhile. A pair does not need this.",
 )
 @output_option("text", "json")
+@click.pass_obj
 @explained
-def refresh(allow_outage: bool, output: str) -> None:
+def refresh(cli: CliContext, allow_outage: bool, output: str) -> None:
     """Update this server's list of store members, its keys and its etcd settings.
 
     Run this on every server after an upgrade, after a change of the timing profile, or when another
     command asks for it. etcd is restarted only if necessary, one member at a time, and only if the
     store keeps its quorum.
     """
-    from clusterctl.bootstrap import joining, member_restart, units, upkeep
+    from clusterctl.bootstrap import joining, member_restart, units, upkeep, witness_machine
     from clusterctl.host.layout import Layout
 
-    layout = Layout()
+    layout = Layout().of_cluster(cli.choice.cluster)
     endpoints, changed = _run(joining.refresh(layout))
     keys = _run(upkeep.once(layout))
     if units.are_installed():
-        units.start([units.ENROLMENT])
+        units.start([witness_machine.units_of(layout)[2]])
     for problem in keys.problems:
         click.echo(problem, err=True)
     new_key = keys.heartbeat_key
@@ -443,7 +479,7 @@ def rotate_ca(said: str | None, wait_s: float, output: str) -> None:
 
 
 def _wait_for_vote(layout: Any, identity: Any, wait_s: float, *, installed: bool) -> None:
-    from clusterctl.bootstrap import joining
+    from clusterctl.bootstrap import joining, witness_machine
     from clusterctl.bootstrap.etcd_member import peer_url
     from clusterctl.bootstrap.first_server import START_ETCD
     from clusterctl.host.facts import read_facts
@@ -452,8 +488,10 @@ def _wait_for_vote(layout: Any, identity: Any, wait_s: float, *, installed: bool
     endpoints = load_config(layout.agent_config).endpoints[1:]
     url = peer_url(identity.addresses[0], read_facts(layout.cluster_facts))
     if not _run(joining.wait_for_vote(layout, endpoints, url, wait_s)):
-        look = "find the cause with `journalctl -u clusterctl-etcd`"
-        start = f"start etcd with `{START_ETCD}`"
+        unit = witness_machine.units_of(layout)[0].removesuffix(".service")
+        look = f"find the cause with `journalctl -u {unit}`"
+        command = START_ETCD.replace("/etc/clusterctl/etcd.yaml", str(layout.etcd_config))
+        start = f"start etcd with `{command}`"
         raise Failure(
             f"{identity.server} is enrolled, but its etcd is not a voting member after "
             f"{wait_s:.0f} s",
@@ -462,8 +500,8 @@ def _wait_for_vote(layout: Any, identity: Any, wait_s: float, *, installed: bool
         )
 
 
-def _say_waiting(configuration: Any, installed: bool) -> None:
-    who = "whose systemd units were started" if installed else START
+def _say_waiting(configuration: Any, installed: bool, start: str = "") -> None:
+    who = "whose systemd units were started" if installed else start or START
     click.echo(f"{configuration} was written; waiting for etcd, {who}", err=True)
 
 

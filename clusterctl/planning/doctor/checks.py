@@ -248,8 +248,10 @@ def _coordinator(context: CheckContext) -> Iterator[Check]:
 
 def _cordons(context: CheckContext) -> Iterator[Check]:
     """Check for servers that accept no groups, because they cannot take over in a failover."""
-    for name in sorted(context.specs.servers):
-        if text := cordon_words(name, context.records):
+    for name, server in sorted(context.specs.servers.items()):
+        if server.spec.witness:
+            yield Check("takes-groups", name, Result.PASS, "a witness: it only votes")
+        elif text := cordon_words(name, context.records):
             yield Check("takes-groups", name, Result.WARN, text, undrain(name, context.records))
         else:
             yield Check("takes-groups", name, Result.PASS, "takes groups")
@@ -274,6 +276,8 @@ def _fencing(context: CheckContext) -> Iterator[Check]:
 
 
 def _without_fencing(context: CheckContext, name: str) -> Check:
+    if context.specs.servers[name].spec.witness:
+        return Check("fencing", name, Result.PASS, "a witness runs no group, so it is not fenced")
     advice = advice_without_fence(context.specs, context.records, name)
     if not advice and context.specs.servers[name].spec.watchdog is not None:
         text = "no fence device: its groups fail over after its watchdog deadline has passed"
@@ -444,6 +448,9 @@ def _interfaces(context: CheckContext, name: str, networks: list[str]) -> Iterat
     facts = context.facts.get(name)
     if facts is None:
         return
+    spec = context.specs.servers[name].spec
+    if spec.witness:
+        networks = [network for network in networks if network in spec.addresses]
     used = {network: facts.interfaces.get(network, "") for network in networks}
     missing = sorted(network for network, interface in used.items() if not interface)
     if missing:

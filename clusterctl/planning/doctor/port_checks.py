@@ -34,6 +34,7 @@ def needs(context: CheckContext) -> list[Need]:
     specs, live = context.specs, context.live
     able = [name for name in live if FEATURE in context.records.sessions[name].features]
     addresses = {name: specs.servers[name].spec.addresses for name in live}
+    workers = [name for name in live if not specs.servers[name].spec.witness]
     found: list[Need] = []
 
     def add(
@@ -62,7 +63,8 @@ def needs(context: CheckContext) -> list[Need]:
         for (listens, port), sources in zip(uses, (live, list(members)), strict=False):
             if networks := [net for net, address in addresses[name].items() if address in listens]:
                 add("store", name, port, sources, networks, vital=True)
-        add("enrolment", name, ENROLMENT_PORT, live)
+        if name in workers:
+            add("enrolment", name, ENROLMENT_PORT, live)
     for name, resource in sorted(specs.resources.items()):
         spec = resource.spec
         servers = specs.eligible_servers(spec.group)
@@ -77,9 +79,9 @@ def needs(context: CheckContext) -> list[Need]:
                 purpose = f"resource/{name}"
                 add(purpose, target, spec.migration_port, (source,), route, group=spec.group)
     for name, listener in sorted(specs.listeners.items()):
-        for target in live if listener.spec.network else ():
+        for target in workers if listener.spec.network else ():
             # A listener is for clients, so one other server is enough to stand in for them.
-            other = [source for source in able if source != target][:1]
+            other = [source for source in able if source != target and source in workers][:1]
             add(
                 f"listener/{name}",
                 target,

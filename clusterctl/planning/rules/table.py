@@ -23,6 +23,7 @@ from clusterctl.planning.rules.server_findings import check_findings
 from clusterctl.planning.rules.stays_down import check_stays_down
 from clusterctl.planning.rules.stop_timeouts import check_stop_timeouts
 from clusterctl.planning.rules.version_rules import check_absent_agents, refuse_beside_older_agents
+from clusterctl.planning.rules.witness_rules import check_witnesses
 from specs.rules.check import check
 from specs.rules.volume_rules import check_moves
 from specs.rules.written_rules import check_written
@@ -62,6 +63,7 @@ CLUSTER_RULES: tuple[Rule[ClusterCheck], ...] = (
     Rule("absent-agents", check_absent_agents),
     Rule("init-profile", lambda c: check_init_profile(c.proposal)),
     Rule("held-servers", refuse_exposing_held_groups),
+    Rule("witnesses", check_witnesses),
     Rule("removals", refuse_removals),
     Rule("stays-down", check_stays_down),
 )

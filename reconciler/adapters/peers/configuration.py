@@ -60,21 +60,24 @@ def heartbeat_paths(
     networks: Iterable[str],
     addresses: Mapping[str, Mapping[str, str]],
     port: int,
+    other_ports: Mapping[str, int] | None = None,
 ) -> dict[str, PathSettings]:
     """Return the network paths of server `own`: one for each network shared with another server.
 
-    `addresses` maps server -> network -> address. Every server listens on `port`.
+    `addresses` maps server -> network -> address. A server listens on `port`, unless it is listed
+    in `other_ports`.
     """
+    ports = dict.fromkeys(addresses, port) | dict(other_ports or {})
     paths: dict[str, PathSettings] = {}
     for network in networks:
         address = addresses[own].get(network)
         peers = {
-            server: (by_network[network], port)
+            server: (by_network[network], ports[server])
             for server, by_network in sorted(addresses.items())
             if server != own and network in by_network
         }
         if address is not None and peers:
-            paths[network] = PathSettings(address, port, peers)
+            paths[network] = PathSettings(address, ports[own], peers)
     return paths
 
 

@@ -21,17 +21,18 @@ MAX_DOUBLINGS = 16
 
 
 def executors(snapshot: Snapshot, victim: str) -> list[str]:
-    """Return the servers that can fence `victim`; the victim itself is never among them.
+    """Return the servers that can fence `victim`; never the victim itself, nor a witness.
 
     This server comes first, because it is already connected to the fence device.
     """
     others = [
         name
-        for name in sorted(snapshot.specs.servers)
+        for name in snapshot.specs.workers
         if name not in (victim, snapshot.me) and standing(snapshot, name) is Standing.ONLINE
     ]
     others = near(snapshot.specs, victim, others)
-    return others if victim == snapshot.me else [snapshot.me, *others]
+    is_able = snapshot.me != victim and snapshot.me not in snapshot.specs.witnesses
+    return [snapshot.me, *others] if is_able else others
 
 
 def _failed_attempts(snapshot: Snapshot, victim: str) -> int:

@@ -111,9 +111,10 @@ def matters(snapshot: Snapshot, server: str) -> bool:
     """Return whether the server would have to be fenced if it failed.
 
     That is the case if it has a session, may still run groups from before a restore of the store,
-    or owns a group that is neither released nor proven stopped.
+    or owns a group that is neither released nor proven stopped. The session of a witness does not
+    count, because a witness is given no group.
     """
-    session = session_of(snapshot, server)
+    session = None if server in snapshot.specs.witnesses else session_of(snapshot, server)
     return (session is not None and not is_leaving(snapshot, server)) or _may_run(snapshot, server)
 
 

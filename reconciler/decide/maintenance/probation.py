@@ -50,7 +50,7 @@ def _results(
 
 
 def _probing_servers(snapshot: Snapshot, spec: MonitorSpec, owner: str) -> list[str]:
-    allowed = spec.servers or tuple(snapshot.specs.servers)
+    allowed = spec.servers or snapshot.specs.workers
     if spec.companion is None:
         return [owner] if owner in allowed else list(allowed)
     server = online_on(snapshot, _running_group(snapshot, spec.companion))

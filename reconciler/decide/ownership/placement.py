@@ -124,6 +124,8 @@ def availability(snapshot: Snapshot, server: str) -> str | None:
 def _unavailable(snapshot: Snapshot, server: str, *, despite_drain: bool) -> str | None:
     if server not in snapshot.specs.servers:
         return "not in the specs"
+    if server in snapshot.specs.witnesses:
+        return "a witness"
     if named_in_slot(snapshot, server):
         return "being fenced"
     if (hold := hold_of(snapshot, server)) is not None:

@@ -244,6 +244,9 @@ def role(snapshot: Snapshot) -> Role:
     if own is None or not session_proven(snapshot) or named_in_slot(snapshot, snapshot.me):
         return Role.NONE
     holder = snapshot.coordinator
+    is_holder = holder is not None and holder.record.server == snapshot.me
+    if snapshot.me in snapshot.specs.witnesses and not is_holder:
+        return Role.NONE  # a coordinator that is made a witness goes on, or nobody would decide
     if holder is None:
         return Role.VACANT
     if holder.record.server == snapshot.me:
@@ -260,7 +263,7 @@ def role(snapshot: Snapshot) -> Role:
 
 
 def _first_online(snapshot: Snapshot, other_than: str) -> str | None:
-    for name in sorted(snapshot.specs.servers):
+    for name in snapshot.specs.workers:
         if name != other_than and standing(snapshot, name) is Standing.ONLINE:
             return name
     return None

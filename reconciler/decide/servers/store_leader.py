@@ -1,7 +1,7 @@
-"""Keeps the etcd leader off servers that own groups, where there is a choice.
+"""Keeps the etcd leader off witnesses, and off servers that own groups where there is a choice.
 
 If a failed owner was also the etcd leader, an election adds about half a second to the outage. A
-planned transfer takes milliseconds.
+planned transfer takes milliseconds. A witness may be far away, and would slow down every write.
 """
 
 from collections.abc import Collection
@@ -34,16 +34,30 @@ def better_leader(snapshot: Snapshot) -> str | None:
         return None  # the spare member talks only to the holder's member, which must lead
     leader = next((m.server for m in snapshot.store_members if m.is_leader), None)
     owners = {owner for owner in owned_by(snapshot) if owner is not None}
-    if leader not in owners or not members_known(snapshot) or slot_open(snapshot):
+    witnesses = snapshot.specs.witnesses
+    if leader not in owners | witnesses or not members_known(snapshot) or slot_open(snapshot):
         return None
     voters = [m.server for m in snapshot.store_members if m.answered_at is not None]
+    near = [name for name in voters if name not in witnesses and not in_procedure(snapshot, name)]
+    ages = (snapshot.now - stored.seen_at for stored in snapshot.ownerships.values())
+    if min(ages, default=STEADY_FOR_S) < STEADY_FOR_S:
+        return None
+    if leader in witnesses:
+        # Also while a server is down, which is when a witness is most likely to be elected.
+        where = {name: standing(snapshot, name) for name in snapshot.specs.workers}
+        if {Standing.SUSPECT, Standing.SILENT} & {*where.values()}:
+            return None
+        return instead_of_witness([s for s in near if where.get(s) is Standing.ONLINE], owners)
     if len(voters) < len(snapshot.store_members) or pause_of(snapshot):
         return None
     if any(standing(snapshot, name) is not Standing.ONLINE for name in voters):
         return None
-    better = without_groups([name for name in voters if not in_procedure(snapshot, name)], owners)
-    ages = (snapshot.now - stored.seen_at for stored in snapshot.ownerships.values())
-    return better if better and min(ages) >= STEADY_FOR_S else None
+    return without_groups(near, owners)
+
+
+def instead_of_witness(voters: Collection[str], owners: Collection[str]) -> str | None:
+    """Return the member that should lead instead of a witness. Even an owner is better."""
+    return without_groups(voters, owners) or min(voters, default=None)
 
 
 def without_groups(voters: Collection[str], owners: Collection[str]) -> str | None:

@@ -122,6 +122,12 @@ class Given:
         self.servers[name] = Server.model_validate({"metadata": {"name": name}, "spec": spec})
         return self
 
+    def witness(self, name: str) -> Self:
+        known = self.servers[name]
+        spec = known.spec.model_copy(update={"witness": True, "fencing": None})
+        self.servers[name] = known.model_copy(update={"spec": spec})
+        return self
+
     def group(self, name: str, **spec: Any) -> Self:
         self.groups[name] = Group.model_validate({"metadata": {"name": name}, "spec": spec})
         return self
