@@ -37,6 +37,7 @@ from reconciler.ports.store import (
 from specs.cluster import NEWER_FIELDS
 
 RETRY_S = 0.3
+FIRST_READ_S = 1.0
 REREAD_S = 30.0  # there are many records, and all servers read them at the same time
 REMEMBER_EVERY_S = 10.0
 WATCHDOG_WAIT_S = 2.0
@@ -59,7 +60,7 @@ class SessionLoop:
         while True:
             snapshot = state.snapshot()
             if snapshot is None:
-                await state.clock.sleep(0.05)
+                await self._wait_for_first_read()
                 continue
             try:
                 if state.own_session is None:
@@ -72,6 +73,15 @@ class SessionLoop:
                 state.events.emit("session_renewal_failed", error=str(error))
                 self._report("no-quorum")
                 await state.clock.sleep(state.jitter(RETRY_S))
+
+    async def _wait_for_first_read(self) -> None:
+        state = self._state
+        if state.saved_specs is None or state.clock.now() - state.started_at < FIRST_READ_S:
+            await state.clock.sleep(0.05)
+            return
+        # The other server of a pair yields only to an agent that says that it has no quorum either.
+        self._report("no-quorum")
+        await state.clock.sleep(RETRY_S)
 
     async def _create(self, snapshot: Snapshot) -> None:
         state = self._state

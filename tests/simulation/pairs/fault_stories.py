@@ -161,6 +161,53 @@ async def one_member_dies(cluster: SimCluster) -> None:
     await protected(cluster)
 
 
+async def agent_restarts_without_the_store(cluster: SimCluster) -> None:
+    """The new agent has never read the store. It still gets the vote of its sick peer."""
+    await both_armed(cluster)
+    kill_member(cluster, "n1")
+    cluster.crash_agent("n2")
+    await has_the_store(cluster, "n2", within_s=25.0)
+    expect(not count(cluster, "power_command"), "nobody was fenced")
+
+
+async def agent_restarts_while_its_peer_hangs(cluster: SimCluster) -> None:
+    """The new agent fences by the orders that its predecessor has saved."""
+    await both_armed(cluster)
+    cluster.freeze("n1")
+    cluster.crash_agent("n2")
+    await runs_all(cluster, "n2")
+    _expect_undisturbed(cluster, "n2", "b-0")
+
+
+async def daemon_restarts_while_its_peer_hangs(cluster: SimCluster) -> None:
+    """The new heartbeat daemon has never heard the peer."""
+    await both_armed(cluster)
+    cluster.freeze("n1")
+    cluster.kill_pulse("n2", 1.0)
+    await runs_all(cluster, "n2")
+
+
+async def own_member_restarts_while_its_peer_dies(cluster: SimCluster) -> None:
+    """A member that has started without a quorum only listens, which is enough for a take."""
+    await both_armed(cluster)
+    kill_member(cluster, "n2", 2.0)
+    cluster.set_power("n1", False)
+    await runs_all(cluster, "n2", within_s=20.0)
+
+
+async def member_of_the_holder_dies(cluster: SimCluster) -> None:
+    """The spare gives only its own server a quorum, so the store waits for that member."""
+    await both_armed(cluster)
+    kill_member(cluster, "n2")
+    await has_the_store(cluster, "n1")
+    kill_member(cluster, "n1", 30.0)
+    set_member(cluster, "n2", True)
+    await asyncio.sleep(20.0)
+    expect(count(cluster, "n1 pair_blocked") > 0, "the holder says that an operator must act")
+    await protected(cluster)
+    expect(not count(cluster, "power_command"), "nobody was fenced")
+
+
 async def network_of_the_store_fails(cluster: SimCluster) -> None:
     await both_armed(cluster)
     cut_both_ways(cluster, (RAFT, CLIENTS), 50.0)
@@ -328,6 +375,11 @@ STORIES: tuple[tuple[Story, Variant], ...] = (
     (devices_return_during_a_partition, PAIR),
     (both_shots_land, PAIR),
     (one_member_dies, PAIR),
+    (agent_restarts_without_the_store, PAIR),
+    (agent_restarts_while_its_peer_hangs, PAIR),
+    (daemon_restarts_while_its_peer_hangs, PAIR),
+    (own_member_restarts_while_its_peer_dies, PAIR),
+    (member_of_the_holder_dies, PAIR),
     (network_of_the_store_fails, PAIR),
     (heard_beside_the_networks, replace(PAIR, disk=True)),
     (heard_beside_the_networks, replace(PAIR, serial=True)),

@@ -20,6 +20,7 @@ QUICK = (
     fault_stories.owner_dies_and_returns,
     fault_stories.all_links_are_cut,
     fault_stories.one_member_dies,
+    fault_stories.agent_restarts_without_the_store,
     fault_stories.holder_boots_alone,
     fault_stories.peer_returns_by_itself,
     fault_stories.fork_is_found_during_a_stop,
