@@ -26,7 +26,7 @@ from reconciler.decide.pair.steps import (
     Take,
     Wake,
 )
-from reconciler.decide.pair.view import Records, View
+from reconciler.decide.pair.view import NEVER, Records, View
 from reconciler.decide.records.pair import Vote
 from reconciler.decide.servers.membership import common_schema
 from reconciler.loops.act import wait_for
@@ -66,6 +66,7 @@ class PairLoop:
         self._memory = memory if memory and memory.boot_id == state.boot_id else None
         self._holder, self._fork = self._files.holder(), self._files.fork()
         self._is_holder_flushed = False
+        self._took_at = NEVER
         self._orders: Orders | None = None
         self._records: Records | None = None
         self._read_as_of: object = None
@@ -167,7 +168,8 @@ class PairLoop:
             store_at=state.proof_at,
             quiet_since=max(self._probes.quiet_since, state.stood_still_at),
             heard_since=self._probes.heard_since,
-            read_off_at=state.read_off_at.get(memory.peer if memory else "", float("-inf")),
+            read_off_at=state.read_off_at.get(memory.peer if memory else "", NEVER),
+            took_at=self._took_at,
             rehearses=self._probes.rehearses,
             was_unpaired=self._was_unpaired,
         )
@@ -312,7 +314,7 @@ class PairLoop:
         try:
             await self._files.save_holder(holder)
         finally:  # a write that failed late may have left the file
-            self._holder = self._files.holder()
+            self._holder, self._took_at = self._files.holder(), self._state.clock.now()
             self._probes.forget()
         self._fence.proof = None
         await self._spare.wake()

@@ -16,6 +16,10 @@ def condition(view: View, memory: Memory) -> tuple[Condition, Advice]:
         if view.spare_problem:
             text = f"{me} cannot start the spare member: {view.spare_problem}"
             return Condition.NO_SPARE, Advice(text, "clusterctl doctor")
+        if view.now - max(view.store_at, view.took_at) > view.timing.dead_man:
+            text = f"{me} has the spare vote, but its member and the spare form no quorum"
+            command = "systemctl status clusterctl-etcd clusterctl-spare"
+            return Condition.NO_QUORUM, Advice(text, command)
         return Condition.HOLDING, Advice(f"{me} has the spare vote until {peer} is back", "")
     if not view.hears_peer and not view.has_store:
         return _without_peer(view, memory)
@@ -23,6 +27,8 @@ def condition(view: View, memory: Memory) -> tuple[Condition, Advice]:
         return Condition.YIELDED, Advice(f"{me} has yielded the spare vote to {peer}", "")
     # A peer that has just returned needs time to give the store its quorum.
     if view.now - max(view.store_at, view.heard_since) > view.timing.dead_man:
+        if view.findings.own is Member.ABSENT:
+            return Condition.NO_QUORUM, shot.no_member_advice(me)
         text = f"{peer} sends heartbeats, but the store has no quorum; check its member and agent"
         return Condition.NO_QUORUM, Advice(text, f"clusterctl fence {peer}")
     if memory.armed:

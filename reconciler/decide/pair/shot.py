@@ -94,8 +94,7 @@ def why_unable(view: View, memory: Memory) -> tuple[Condition, Advice] | None:
         text = f"{me} cannot start the spare member: {view.spare_problem}; start {peer}"
         return Condition.NO_SPARE, Advice(text, "clusterctl doctor")
     if view.findings.own is Member.ABSENT:
-        text = f"the store member of {me} is not running"
-        return Condition.NO_QUORUM, Advice(text, "systemctl status clusterctl-etcd")
+        return Condition.NO_QUORUM, no_member_advice(me)
     return None
 
 
@@ -142,6 +141,10 @@ def not_current_advice(me: str, peer: str) -> Advice:
         f"up the writes that only {peer} may have"
     )
     return Advice(text, _recover(peer))
+
+
+def no_member_advice(me: str) -> Advice:
+    return Advice(f"the store member of {me} is not running", "systemctl status clusterctl-etcd")
 
 
 def fork_advice(evidence: str, peer: str) -> Advice:

@@ -128,6 +128,7 @@ class View:
     quiet_since: float = NEVER
     heard_since: float = NEVER
     read_off_at: float = NEVER
+    took_at: float = NEVER  # when this agent last took the vote
     rehearses: bool = False  # a rehearsal is due; see `Word.rehearses`
     was_unpaired: bool = False  # this agent has seen the cluster before it became a pair
 

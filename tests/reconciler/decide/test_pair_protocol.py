@@ -262,3 +262,14 @@ def test_a_peer_that_has_just_returned_gets_time_before_a_fence_is_advised() -> 
     view = calm(store_at=NOW - 60.0, heard_since=NOW - 1.0)
     assert condition(view, memory())[1].next_command == ""
     assert condition(replace(view, heard_since=NOW - 30.0), memory())[0] is Condition.NO_QUORUM
+
+
+def test_a_server_whose_own_member_is_down_is_not_told_to_fence_its_peer() -> None:
+    view = calm(store_at=NOW - 60.0, findings=Findings(own=Member.ABSENT))
+    assert condition(view, memory())[1].next_command == "systemctl status clusterctl-etcd"
+
+
+def test_a_holder_without_a_quorum_says_so() -> None:
+    view = holding(store_at=NOW - 60.0, took_at=NOW - 1.0)
+    assert condition(view, memory())[0] is Condition.HOLDING
+    assert condition(replace(view, took_at=NOW - 30.0), memory())[0] is Condition.NO_QUORUM
