@@ -64,6 +64,8 @@ def _loses(view: View, memory: Memory, word: Word) -> bool:
     own, peer = own_word(view, memory), view.peer
     if own.probing or word.probing or peer is None or peer.store == "quorum":
         return False
+    if view.now - view.heard_since < view.timing.stall_tolerance:
+        return False  # after a stall, the members need time to elect a leader
     return not own.able or _rank(own, view.me) > _rank(word, memory.peer)
 
 

@@ -209,6 +209,12 @@ def test_who_yields_without_a_quorum(
         assert step(view) is None
 
 
+def test_nobody_yields_during_the_election_after_a_stall() -> None:
+    view = alone(peers=heard(store="no-quorum", groups=1), findings=NO_PEER)
+    assert step(replace(view, heard_since=NOW - 1.0)) is None
+    assert saved(replace(view, heard_since=NOW - 5.0)).yielded == "t1"
+
+
 def test_a_holder_does_not_yield() -> None:
     going = replace(records(holds="h"), must_yield=True)
     assert step(holding(records=going, findings=Findings())) is None
