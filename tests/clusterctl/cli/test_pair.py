@@ -26,6 +26,7 @@ from reconciler.decide.records import (
     Session,
     StoreLife,
 )
+from reconciler.decide.records.maintenance import FEATURE as MAINTENANCE_FEATURE
 from reconciler.decide.records.pair import FEATURE, Spare, Vote
 from reconciler.decide.servers.spare_vote import spare_can_replace
 from reconciler.plugin import Registry
@@ -241,3 +242,20 @@ def test_the_plan_of_a_fence_hands_over_the_vote(pair: Pair) -> None:
     subject = Subject(specs, dict.fromkeys(NAMES, True), 0.0, pair.state().records)
     plan = forecast(subject, Operation(id="1", kind=OperationKind.FENCE, target="server/alpha"))
     assert [(one.stops_on, one.starts_on) for one in plan.effects] == [NAMES]
+
+
+@pytest.mark.parametrize(
+    "words",
+    [("server", "reboot", "gamma"), ("update", "run", "--command", "true", "--reboot")],
+    ids=["reboot", "update"],
+)
+def test_a_server_may_go_down_if_the_other_can_take_the_vote(
+    pair: Pair, words: tuple[str, ...]
+) -> None:
+    for name in NAMES:
+        pair.session(name, FEATURE, MAINTENANCE_FEATURE)
+    planned = pair.run(*words, "--dry-run")
+    assert (planned.code, "gamma" in planned.out) == (0, True), planned.err
+    pair.vote("alpha", armed=False)
+    refused = pair.run(*words, "--dry-run")
+    assert (refused.code, "alpha does not have the spare vote" in refused.err) == (5, True)
