@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from reconciler.decide.pair.files import Condition, RequestKind
 from reconciler.decide.records import Cordon, OperationKind, OperationPhase
+from tests.simulation.guards.stories import HEARTBEATS
 from tests.simulation.pairs.setup import (
     PAIR,
     at_step,
@@ -301,6 +302,39 @@ async def peer_returns_by_itself(cluster: SimCluster) -> None:
     expect(not count(cluster, "next_command=clusterctl fence n"), "no advice to fence")
 
 
+async def state_directory_is_full(cluster: SimCluster) -> None:
+    """The survivor keeps its proof, and takes the vote as soon as it can write the file."""
+    await both_armed(cluster)
+    disk = cluster.world.hosts["n2"].disk
+    disk["full"] = True
+    cluster.set_power("n1", False)
+    await until(cluster, lambda: count(cluster, "n2 pair_step_failed") > 0, "n2 reports it")
+    disk["full"] = False
+    await runs_all(cluster, "n2")
+    await protected(cluster)
+
+
+async def run_directory_is_full(cluster: SimCluster) -> None:
+    """A take needs no space in /run."""
+    await both_armed(cluster)
+    side = pair_of(cluster).sides["n2"]
+    side.run_is_full = True
+    cluster.set_power("n1", False)
+    await runs_all(cluster, "n2")
+    await nobody_is_fenced(cluster, 15.0)
+    side.run_is_full = False
+    await protected(cluster)
+
+
+async def device_lies_about_an_owner_that_serves(cluster: SimCluster) -> None:
+    """Its addresses still answer, so *off* is no proof."""
+    await both_armed(cluster)
+    cluster.world.hosts["n1"].bmc, cluster.world.hosts["n2"].bmc = "says-off", "dead"
+    cut_both_ways(cluster, (*HEARTBEATS, RAFT, CLIENTS))
+    await waits(cluster, "n2", 20.0)
+    expect(count(cluster, "n2 fence_executed") > 0, "n2 has tried")
+
+
 async def pill_is_the_proof(cluster: SimCluster) -> None:
     await both_armed(cluster)
     pull_plug(cluster, "n1")
@@ -391,6 +425,9 @@ STORIES: tuple[tuple[Story, Variant], ...] = (
     (plug_of_the_standby_is_pulled, PAIR),
     (peer_returns_by_itself, PAIR),
     (pill_is_the_proof, replace(PAIR, disk=True, mailbox_s=1.0, watchdog_s=1.0)),
+    (state_directory_is_full, PAIR),
+    (run_directory_is_full, PAIR),
+    (device_lies_about_an_owner_that_serves, PAIR),
     (holder_dies_before_it_vouches, PAIR),
     (both_are_confirmed_off, PAIR),
     (fork_is_found_during_a_stop, PAIR),
