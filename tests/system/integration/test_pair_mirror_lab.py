@@ -1,0 +1,229 @@
+"""A mirror on a pair loses no acknowledged write, and a fork keeps both copies.
+
+The tests share one lab.
+"""
+
+import hashlib
+import json
+import shutil
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.support.lab import pair_lab as pair
+from tests.support.lab.lab_under_test import LabUnderTest, clusterctl, eventually, needs_lab
+from tests.support.lab.pair_lab import SERVERS, WAIT_S, Writer
+from tests.support.lab.restore_lab_setup import address, stop_etcd, with_etcd_when
+from tests.support.mirror.mirror_lab_setup import SPECS, _is_mounted, _mirror_log, _stored
+from tests.support.mirror.operator_lab_setup import is_in, online, row, rows
+from tests.support.mirror.pair import usable
+
+pytestmark = [
+    *needs_lab,
+    pytest.mark.long,
+    pytest.mark.skipif(usable() is not None, reason=usable() or ""),
+]
+
+ALARMS = ("group_frozen", "frozen_group_ended", "pair_forked")
+RECONNECT_S = 5.0
+"""Longer than the pause between two attempts of a primary to connect."""
+
+
+@pytest.fixture(scope="module")
+def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabUnderTest]:
+    with pair.running_pair(tmp_path_factory.mktemp("pair")) as lab:
+        pair.apply(lab, SPECS)
+        yield lab
+
+
+@pytest.fixture
+def lab(servers: LabUnderTest) -> Iterator[LabUnderTest]:
+    """The pair, protected and in sync, with the group on n1."""
+    with pair.events_shown(servers):
+        pair.mend(servers)
+        is_in("in-sync")
+        if online("n1", "n2") != "n1":
+            clusterctl("move", "db", "--to", "n1")
+            is_in("in-sync")
+        yield servers
+        for name in SERVERS:
+            if pair.is_on(servers, name):
+                logs = "/var/log/clusterctl/etcd* /run/clusterctl/mirrors/data/engine.log"
+                print(name, *servers.run(name, "sh", "-c", f"tail -n 15 {logs}"))
+
+
+def test_restarted_agents_leave_the_replication_alone(lab: LabUnderTest) -> None:
+    before = _mirror_log(lab, "n2").count("mirror_source_left")
+    with Writer(lab, "n1") as writer:
+        for name in SERVERS:
+            started = pair.count(lab, "agent_started")
+            lab.lab("kill", f"{name}/agent")
+            eventually(lambda n=started: pair.count(lab, "agent_started") > n, "it is back", WAIT_S)
+            pair.mend(lab)
+            writer.goes_on()
+    assert _mirror_log(lab, "n2").count("mirror_source_left") == before
+
+
+def test_the_owner_goes_on_when_the_standby_dies(lab: LabUnderTest) -> None:
+    with Writer(lab, "n1") as writer:
+        writer.goes_on()
+        lab.lab("crash", "n2")
+        eventually(lambda: pair.holders(lab) == ["n1"], "n1 takes the vote", WAIT_S)
+        writer.goes_on()
+        pair.mend(lab)
+        is_in("in-sync")
+        writer.goes_on()
+    assert pair.count(lab, *ALARMS) == 0
+
+
+def image(lab: LabUnderTest, server: str) -> Path:
+    return pair.state_of(lab, server) / "data.img"
+
+
+def digest(lab: LabUnderTest, server: str) -> str:
+    return hashlib.sha256(image(lab, server).read_bytes()).hexdigest()
+
+
+def rows_on_disk(lab: LabUnderTest, server: str, *names: str) -> set[str]:
+    """Return the rows whose content is in the server's copy, read without the mirror."""
+    data = image(lab, server).read_bytes()
+    return {name for name in names if f"{name}\n".encode() in data}
+
+
+def wait_until_stopped(lab: LabUnderTest) -> None:
+    eventually(lambda: pair.forked(lab) == list(SERVERS), "both know of the fork", WAIT_S)
+    eventually(lambda: not any(_is_mounted(lab, n) for n in SERVERS), "groups stop", WAIT_S)
+    time.sleep(RECONNECT_S)
+    for name in SERVERS:
+        assert not _is_mounted(lab, name)
+        _, out, error = lab.run(name, "clusterctl", "status")
+        print(out, error)
+        assert "clusterctl store recover --lost" in out + error
+
+
+def test_two_false_confirmations(lab: LabUnderTest) -> None:
+    pair.set_bmcs(lab, "dead")
+    lab.lab("cut", "n1", "--network", "all", "--from", "n2")
+    for name, other in (SERVERS, SERVERS[::-1]):
+        eventually(lambda n=name: pair.condition(lab, n) == "fence-failed", "it asks", WAIT_S)
+        lab.output(name, "clusterctl", "fence", "confirm", other, "--yes-i-mean", other)
+    for name in SERVERS:
+        pair.wait_mounted(lab, name)
+        row(lab, name, f"only-{name}")
+
+    lab.lab("heal")
+    wait_until_stopped(lab)
+    for name in SERVERS:
+        assert rows_on_disk(lab, name, "only-n1", "only-n2") == {f"only-{name}"}
+
+    keep(lab, "n1", give_up="n2")  # n2 has the newer epoch
+    assert rows(lab, "n2") & {"only-n1", "only-n2"} == {"only-n1"}
+
+
+def keep(lab: LabUnderTest, kept: str, give_up: str) -> None:
+    """Do what the messages say, and then move the group to the server that was given up."""
+    pair.set_bmcs(lab, "ok")
+    lab.lab("power", give_up, "off")
+    stop_etcd(lab, kept)
+    recover = ["clusterctl", "store", "recover", "--lost", give_up, "--accept-data-loss"]
+    recover += ["--yes-i-mean", give_up, "-o", "json"]
+    time.sleep(RECONNECT_S)  # its last heartbeat is still recent
+    told = json.loads(
+        with_etcd_when(lab, kept, recover, "test -e /var/lib/clusterctl/restore.json")
+    )
+    print(told)
+    restored = (*told["next"].split(), "--timeout", "5s")
+    eventually(lambda: "fence confirm" in lab.run(kept, *restored)[2], "a generation", WAIT_S)
+    lab.output(kept, "clusterctl", "fence", "confirm", give_up, "--yes-i-mean", give_up)
+    promote = ("clusterctl", "mirror", "promote", "data", "--server", kept, "--accept-data-loss")
+    eventually(lambda: "mirror promote" in lab.run(kept, "clusterctl", "why", "db")[1], "why", 30)
+    lab.output(kept, *promote, "--why", "the pair forked")
+    pair.wait_mounted(lab, kept)
+
+    before = digest(lab, give_up)
+    lab.lab("power", give_up, "on")
+    eventually(lambda: pair.condition(lab, give_up) == "forked", "it remembers the fork", WAIT_S)
+    assert not _is_mounted(lab, give_up)
+    stop_etcd(lab, give_up)
+    token = lab.output(kept, "clusterctl", "cluster", "token")
+    join = ["clusterctl", "cluster", "join", "-", "--discard-store", "--server", give_up]
+    ready = "test ! -e /var/lib/clusterctl/etcd/member && test -e /etc/clusterctl/etcd.yaml"
+    with_etcd_when(lab, give_up, [*join, *address(lab, give_up)], ready, token)
+    status = ("mirror", "status", "data")
+    eventually(lambda: "mirror discard" in clusterctl(*status, check=False).stdout, "why", WAIT_S)
+    print(clusterctl(*status, check=False).stdout)
+    assert digest(lab, give_up) == before
+    clusterctl("mirror", "discard", "data", "--server", give_up, "--why", f"{kept} was chosen")
+    is_in("in-sync")
+    pair.mend(lab)
+    assert pair.forked(lab) == []
+    clusterctl("move", "db", "--to", give_up)
+
+
+def test_only_the_holder_serves_after_booting_alone(lab: LabUnderTest) -> None:
+    with Writer(lab, "n1") as writer:
+        writer.goes_on()
+        lab.lab("crash", "n1")
+    pair.wait_mounted(lab, "n2")
+    assert _stored(lab, "n2") >= writer.acknowledged
+    with Writer(lab, "n2") as writer:
+        writer.goes_on()
+        lab.lab("power", "n2", "off")
+
+    lab.lab("power", "n2", "on")
+    pair.wait_mounted(lab, "n2")
+    assert _stored(lab, "n2") >= writer.acknowledged
+    row(lab, "n2", "alone")
+    lab.lab("power", "n2", "off")
+
+    fences = pair.count(lab, "fence_requested")
+    lab.lab("power", "n1", "on")
+    eventually(lambda: pair.condition(lab, "n1") == "not-current", "n1 says why it waits", 20)
+    time.sleep(8)  # longer than the stall tolerance and the fence delay
+    assert (_is_mounted(lab, "n1"), pair.holders(lab)) == (False, ["n2"])
+    assert pair.count(lab, "fence_requested") == fences
+
+    pair.mend(lab)
+    is_in("in-sync")
+    if online("n1", "n2") != "n1":
+        clusterctl("move", "db", "--to", "n1")
+    assert _stored(lab, "n1") >= writer.acknowledged
+    assert "alone" in rows(lab, "n1")
+    assert pair.count(lab, "pair_forked") == 0
+
+
+def test_a_holder_is_restored_from_an_old_snapshot(lab: LabUnderTest, tmp_path: Path) -> None:
+    """The mirror cannot tell by itself: it would copy the changed blocks over the newer data."""
+    state, snapshot = pair.state_of(lab, "n1"), tmp_path / "snapshot"
+    lab.lab("crash", "n2")
+    eventually(lambda: pair.holders(lab) == ["n1"], "n1 takes the vote", WAIT_S)
+    row(lab, "n1", "older")
+    lab.lab("pause", "n1")
+    shutil.copytree(state, snapshot, symlinks=True)
+    lab.lab("resume", "n1")
+    pair.mend(lab)
+    is_in("in-sync")
+    row(lab, "n1", "newer")
+
+    pair.set_bmcs(lab, "dead")
+    for name in reversed(SERVERS):
+        lab.lab("power", name, "off")
+    for file in [each for each in state.rglob("*") if each.is_file()]:
+        if not (snapshot / file.relative_to(state)).exists():
+            file.unlink()
+    shutil.copytree(snapshot, state, symlinks=True, dirs_exist_ok=True)
+    before = digest(lab, "n2")
+    lab.lab("power", "n1", "on")
+    pair.wait_mounted(lab, "n1")  # nothing can tell it that it is out of date
+    row(lab, "n1", "rolled-back")
+
+    lab.lab("power", "n2", "on")
+    wait_until_stopped(lab)
+    assert digest(lab, "n2") == before
+    assert rows_on_disk(lab, "n1", "newer", "rolled-back") == {"rolled-back"}
+    assert rows_on_disk(lab, "n2", "newer", "rolled-back") == {"newer"}
+
+    keep(lab, "n1", give_up="n2")  # no bitmap covers the blocks of the newer row
+    assert rows_on_disk(lab, "n2", "newer", "rolled-back") == {"rolled-back"}
