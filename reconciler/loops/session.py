@@ -23,7 +23,7 @@ from reconciler.decide.records import (
 from reconciler.decide.servers import promises
 from reconciler.decide.servers.membership import named_in_slot, proven_off, slot_open
 from reconciler.decide.servers.spare_vote import is_unchecked
-from reconciler.decide.servers.store_life import doubt, generation, left_from_before
+from reconciler.decide.servers.store_life import RESTORED, doubt, generation, left_from_before
 from reconciler.decide.snapshot import KnownStore, OwnSession, Snapshot, Stored
 from reconciler.loops.state import AgentState
 from reconciler.ports.store import (
@@ -210,8 +210,8 @@ class SessionLoop:
             return
         life, known = snapshot.store_life, state.known_store
         newer = life is not None and known is not None and life.record.generation > known.generation
-        if newer or doubt(snapshot) is not None:
-            self._lost("the store was restored from a backup")
+        if (reason := RESTORED if newer else doubt(snapshot)) is not None:
+            self._lost(reason)
             return
         self._remember(snapshot, snapshot.revision)
         timing = snapshot.specs.timing
