@@ -5,6 +5,8 @@ command that talks to the store runs on a server.
 """
 
 import json
+import subprocess
+import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,13 +14,21 @@ from typing import Any
 
 import pytest
 
-from clusterctl.lab import handover, inside, plan
-from tests.support.lab.lab_under_test import SOURCE, LabUnderTest, eventually, in_process, needs_lab
+from clusterctl.lab import inside, plan
+from tests.support.lab.lab_under_test import SOURCE, LabUnderTest, eventually, needs_lab
 
 pytestmark = [*needs_lab, pytest.mark.long]
 
 FAR = "192.0.2.7"
 WAIT_S = 90.0
+UP = """
+import sys
+from clusterctl import app
+from clusterctl.lab import handover
+
+handover._protect_pair = lambda *_: None
+sys.exit(app.run(["lab", "up", "--dir", sys.argv[1], "--detach", "--servers", "2"]))
+"""
 SUPERVISE = """
     export PYTHONPATH={source}
     etc=/etc/clusterctl-witness/{cluster}; log=/var/log/clusterctl/{cluster}
@@ -29,7 +39,12 @@ SUPERVISE = """
     exec python3 -m reconciler.agent --config $etc/agent.yaml >$log-agent.log 2>&1
 """
 SECOND_CLUSTER = """
-    for place in /etc/clusterctl /var/lib/clusterctl /run; do mount -t tmpfs none $place; done
+    for place in /etc/clusterctl /etc/clusterctl-witness /var/lib/clusterctl /run; do
+        mount -t tmpfs none $place
+    done
+    # etcd checks a peer's source address, which by default is the local destination.
+    ip route replace local 10.77.2.200 dev eth1 table local src 192.0.2.7
+    ip route replace local 192.0.2.7 dev eth1 table local src 10.77.2.200
     (
         until [ -e /etc/clusterctl/cluster.json ]; do sleep 0.1; done
         exec python3 -m clusterctl.bootstrap.launcher etcd --config-file /etc/clusterctl/etcd.yaml
@@ -59,15 +74,12 @@ spec:
 
 
 @pytest.fixture
-def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[LabUnderTest]:
+def lab(tmp_path: Path) -> Iterator[LabUnderTest]:
     """An armed pair. Its drills are left out, because nothing here fences without the store."""
-    monkeypatch.setattr(handover, "_protect_pair", lambda *_: None)
     made = LabUnderTest(tmp_path / "lab")
     try:
-        code, _, error = in_process(
-            "lab", "up", "--dir", str(made.directory), "--detach", "--servers", "2"
-        )
-        assert code == 0, error
+        argv = [sys.executable, "-c", UP, str(made.directory)]
+        subprocess.run(argv, cwd=SOURCE, check=True, timeout=300)
         is_armed(made)
         yield made
         print(*made.run("n1", "clusterctl", "status"))
@@ -160,7 +172,7 @@ def test_a_witness_joins_decides_failovers_and_leaves(lab: LabUnderTest) -> None
     assert keys == ["agent.crt", "agent.key", "ca.crt", "server.crt", "server.key"]
     assert (web(lab, "n1")["owner"], web(lab, "n1")["epoch"]) == ("n1", epoch)
     print(lab.run("n1", "clusterctl", "status")[1], lab.run("n1", "clusterctl", "doctor")[1])
-    assert "unchanged" in lab.output("client", "clusterctl", "cluster", "refresh")
+    assert f"{FAR}:7410" in lab.output("client", "clusterctl", "cluster", "refresh")
 
     lab.lab("crash", "n1")
     wait_for_web(lab, "n2")
