@@ -6,12 +6,14 @@ the command can be repeated.
 """
 
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
 
 from clusterctl.actions.operations import who
 from clusterctl.bootstrap import departed, pair_requests, witness_machine, witness_spec
+from clusterctl.bootstrap.admission import ServerRecord
 from clusterctl.bootstrap.certificates import agent_user
 from clusterctl.bootstrap.pair_members import fork_of
 from clusterctl.bootstrap.pairing import PairChange
@@ -92,8 +94,13 @@ async def leave(
     await pair_requests.until_done(lambda: pair.release(server), pair_requests.WAIT_S)
     if before is not None and server in before.record.servers:
         tell("the pair has ended, and its spare member was removed from the store")
+    addresses: tuple[str, ...] = ()
+    with suppress(ValueError):  # a damaged record must not keep a server from leaving
+        addresses = ServerRecord.from_bytes(joined.value).addresses if joined else ()
     for member in await admin.members():
-        if member.name == server:
+        # A member that never started has no name, and would keep any other from joining.
+        hosts = {urlsplit(url).hostname for url in member.peer_urls}
+        if member.name == server or (not member.name and hosts.intersection(addresses)):
             await admin.remove(member.member_id)
     await pair.forget_join(server)
     if server in names:

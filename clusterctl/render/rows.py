@@ -113,8 +113,8 @@ def fencing(cluster: ClusterState, name: str, style: Style) -> str:
     view = cluster.server(name)
     live = [test for test in view.tests if test.live]
     if not live:
-        found = cluster.specs.servers.get(name) if cluster.specs else None
-        return "witness" if found and found.spec.witness else style.mark("unknown", "not tested")
+        found = cluster.records.server_status.get(name)
+        return "witness" if found and found.witness else style.mark("unknown", "not tested")
     newest = min(test.age_s if test.age_s is not None else 0.0 for test in live)
     last = view.last_fence
     if last is not None and not last.proves_off and last.at_wall > cluster.wall - newest:

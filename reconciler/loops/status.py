@@ -277,6 +277,7 @@ class StatusLoop:
             "store": "quorum" if state.own_session is not None else "unknown",
             "cluster_keys": state.cluster_keys,
             "files_keys": state.files_keys,
+            "witness": state.specs is not None and state.me in state.specs.witnesses,
             "store_id": state.cache.store_id,
             "store_generation": state.known_store.generation if state.known_store else 0,
         }

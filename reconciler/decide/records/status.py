@@ -103,6 +103,7 @@ class ServerStatus(Record):
     files_keys: tuple[str, ...] = ()
     watchdog_s: float = 0.0
     specs_refusal: str | None = None  # why its agent has no specs, and so no session
+    witness: bool = False  # for views that do not parse the specs
     old_pulse: bool = False  # started by a version before 0.3.0, and outlived its agent
     final_actions: tuple["FinalActionTaken", ...] = ()
     at_wall: float = 0.0

@@ -1,5 +1,6 @@
 """Joining as a witness: its admission, its spec, and its place on a shared machine."""
 
+import asyncio
 import json
 import socket
 from pathlib import Path
@@ -7,9 +8,10 @@ from typing import Any
 
 import pytest
 
-from clusterctl.bootstrap import first_server, joining, recovery, witness_machine
+from clusterctl.bootstrap import first_server, joining, leaving, recovery, witness_machine
 from clusterctl.bootstrap.store_lead import better_leader_by_records
 from clusterctl.client.connection import Connection, discover_types
+from clusterctl.client.failure import Failure
 from clusterctl.client.settings import Settings
 from clusterctl.host.facts import read_facts
 from clusterctl.host.layout import BootstrapError, Layout
@@ -20,9 +22,9 @@ from clusterctl.views.stored import StoredRecords
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.peers.configuration import heartbeat_paths
 from reconciler.config import load_config
-from reconciler.decide.records import Ownership, Session
+from reconciler.decide.records import Ownership, ServerStatus, Session
 from reconciler.decide.records.maintenance import FEATURE
-from reconciler.ports.store import Put, Transaction
+from reconciler.ports.store import Delete, Put, Transaction
 from specs.loading.load import load
 from specs.loading.sources import Source
 from specs.server import Server
@@ -147,6 +149,27 @@ async def test_its_files_and_ports_are_its_own(
     assert all("/clusterctl-witness/demo" in str(path) for path in paths)
     assert {path.stem for path in layout.pki.glob("*.key")} == {"agent", "server"}
     assert not Layout(tmp_path).configuration.exists()
+
+
+async def test_it_can_leave_even_if_its_member_never_started(first: Cluster) -> None:
+    admin: Any = first.admin
+    admin.remove_user = lambda user: asyncio.sleep(0, first.admin.users.pop(user))
+    await ask(first, witness())
+    session = Session(server="w", boot_id="b", incarnation="i", lease=1)
+    await first.store.commit(Transaction((), (Put(KEYS.session("w"), session.to_bytes()),)))
+    with pytest.raises(Failure) as refusal:
+        await leaving.leave(connect(first), admin, discover_types(), "w", print)
+    assert "clusterctl-witness-agent@demo" in str(refusal.value.next_command)
+    await first.store.commit(Transaction((), (Delete(KEYS.session("w")),)))
+    await leaving.leave(connect(first), admin, discover_types(), "w", print)
+    assert ([each.name for each in admin.known], list(await servers(first))) == (["n1"], ["n1"])
+
+
+def test_status_names_it(cluster: FakeCluster) -> None:
+    status = ServerStatus(server="n3", boot_id="boot-n3", incarnation="i3", witness=True)
+    cluster.online().put(KEYS.server_status("n3"), status)
+    (row,) = (line for line in cluster.run("status").out.splitlines() if line.startswith("n3"))
+    assert "witness" in row
 
 
 def joined(root: Path, name: str = "") -> Layout:

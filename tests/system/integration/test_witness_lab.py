@@ -150,7 +150,7 @@ def comes_back(lab: LabUnderTest, server: str, other: str) -> None:
     )
 
 
-def test_a_witness_joins_decides_failovers_and_leaves(lab: LabUnderTest) -> None:
+def add_witness(lab: LabUnderTest) -> None:
     cluster, shared = lab.plan.name, lab.directory / "shared"
     lab.output("client", "ip", "address", "add", f"{FAR}/32", "dev", "eth1")
     for node in lab.plan.servers:
@@ -174,6 +174,9 @@ def test_a_witness_joins_decides_failovers_and_leaves(lab: LabUnderTest) -> None
     print(lab.run("n1", "clusterctl", "status")[1], lab.run("n1", "clusterctl", "doctor")[1])
     assert f"{FAR}:7410" in lab.output("client", "clusterctl", "cluster", "refresh")
 
+
+def test_it_decides_the_loss_of_a_server_and_of_a_site(lab: LabUnderTest) -> None:
+    add_witness(lab)
     lab.lab("crash", "n1")
     wait_for_web(lab, "n2")
     comes_back(lab, "n1", "n2")
@@ -199,7 +202,11 @@ def test_a_witness_joins_decides_failovers_and_leaves(lab: LabUnderTest) -> None
     inside.ask_daemon(lab.plan, {"do": "bmc", "server": "n2", "mode": "ok"})
     inside.press(lab.plan, [lab.plan.server("n2")], "on")
     comes_back(lab, "n2", "n1")
-    lab.output("n1", "clusterctl", "set", "group/web", "proofs=[released, fenced, confirmed]")
+
+
+def test_it_serves_a_second_cluster_and_leaves_the_first(lab: LabUnderTest) -> None:
+    cluster, shared = lab.plan.name, lab.directory / "shared"
+    add_witness(lab)
     epoch = web(lab, "n1")["epoch"]
 
     (shared / "second.yaml").write_text(SECOND_SPECS)
