@@ -145,8 +145,8 @@ def test_after_a_shutdown_of_the_cluster_the_server_without_the_vote_waits(
     until_off(lab, *SERVERS)
     lab.bmc("n2", "on")
     eventually(lambda: lab.server("n2")["processes"]["agent"], "the agent of n2 runs", 60)
-    told = ("cat", "/run/clusterctl/pair/report.json")
-    eventually(lambda: '"not-current"' in lab.run("n2", *told)[1], "n2 says that it waits", 60)
+    time.sleep(10)
+    assert lab.run("n2", "clusterctl", "get", "groups")[0] == 3
     assert not holds(lab, "n2")
     assert lab.server("n1")["power"] == "off"
     power_on("n1")
