@@ -179,7 +179,8 @@ class PairLoop:
     def _tell(self, view: View, decision: PairDecision) -> None:
         state, standing = self._state, decision.standing
         told = decision.word.encode() if decision.word else "", standing.keeps
-        if told != (self._told or ("", False)):
+        # Also outside a pair: the daemon may have outlived the files of a former one.
+        if told != self._told:
             self._told = told
             state.peers.tell_pair(told[0], keeps=told[1])
         if standing != state.pair_standing:
@@ -314,7 +315,9 @@ class PairLoop:
         try:
             await self._files.save_holder(holder)
         finally:  # a write that failed late may have left the file
-            self._holder, self._took_at = self._files.holder(), self._state.clock.now()
+            self._holder, self._took_at = holder, self._state.clock.now()
+            with suppress(OSError):  # if that is unknown, the spare may run
+                self._holder = self._files.holder()
             self._probes.forget()
         self._fence.proof = None
         await self._spare.wake()

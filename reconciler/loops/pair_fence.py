@@ -73,24 +73,32 @@ class PairFence:
 
     def follow(self, view: View) -> None:
         """Reset the attempts when the peer is back, and serve an operator's request."""
-        if self._task is not None and self._task.done():
-            task, self._task = self._task, None
-            task.result()  # an attempt that raises is a bug, and ends the agent
+        self._collect()
         if view.hears_peer or view.holder is not None:
             self._attempts = Attempts()
         if view.memory is None or view.has_store or not (view.has_probed or view.holder):
             return
-        request = None if self.attempts.running else self._files.request()
+        try:
+            request = None if self.attempts.running else self._files.request()
+        except OSError:
+            return  # the command reports that it gets no reply
         if request is not None and request.id != self._served and view.now < request.until:
             self._served = request.id
             self._start(self._serve(request, view, view.memory))
 
     def shoot(self, step: Shoot) -> None:
+        self._collect()
         self._start(self._shoot(step))
 
     def close(self) -> None:
         if self._task is not None:
             self._task.cancel()
+
+    def _collect(self) -> None:
+        """End the agent if an attempt has raised. That is a bug, and would repeat at once."""
+        if self._task is not None and self._task.done():
+            task, self._task = self._task, None
+            task.result()
 
     def _start(self, work: Coroutine[Any, Any, None]) -> None:
         self._task = asyncio.create_task(work, name="pair-fence")

@@ -144,7 +144,12 @@ class PairProbes:
     async def _look(self, member: str, *, leads: bool) -> None:
         if leads:
             await self._spare.lead()
-        self.spare, self.has_seen_spare = await self._spare.state(member), True
+        try:
+            self.spare = await self._spare.state(member)
+        except OSError as error:  # with a failed system disk, the agent must still move its groups
+            problem = f"its files cannot be read: {error.strerror}"
+            self.spare = replace(self.spare, problem=problem, awake=False)
+        self.has_seen_spare = True
 
     async def _ask_own(self, addresses: Sequence[str]) -> None:
         self._set(own=await self._spare.ask(addresses, OWN_MEMBER_TIMEOUT_S))

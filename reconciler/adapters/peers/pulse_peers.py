@@ -514,7 +514,8 @@ class PulsePeers:
     def _is_alive(self) -> bool:
         """Return whether the heartbeat daemon's last view of the peers arrived recently enough."""
         # A pair's agent that starts without the store relies on its predecessor's configuration.
-        is_inherited = self._configuration is None and self._pair is not None and self._view.peers
+        is_paired = self._pair is not None and self._pair["word"]
+        is_inherited = self._configuration is None and is_paired and self._view.peers
         return self._is_reporting() and (self._configured.is_set() or bool(is_inherited))
 
     def _is_reporting(self) -> bool:

@@ -1,7 +1,7 @@
 """Describes the state of a pair for commands that run while the store has no quorum."""
 
 from reconciler.decide.actions import Advice
-from reconciler.decide.pair import shot
+from reconciler.decide.pair import history, shot
 from reconciler.decide.pair.files import Condition, Memory, Request, RequestKind
 from reconciler.decide.pair.view import Member, View
 from reconciler.decide.snapshot import LocalProbe
@@ -29,6 +29,12 @@ def condition(view: View, memory: Memory) -> tuple[Condition, Advice]:
     if view.now - max(view.store_at, view.heard_since) > view.timing.dead_man:
         if view.findings.own is Member.ABSENT:
             return Condition.NO_QUORUM, shot.no_member_advice(me)
+        if history.is_unchecked(view):
+            text = (
+                f"{me} waits, because it cannot compare its history with that of {peer}; check "
+                f"that it reaches the client port of the store member on {peer}"
+            )
+            return Condition.NOT_CURRENT, Advice(text, "clusterctl doctor")
         text = f"{peer} sends heartbeats, but the store has no quorum; check its member and agent"
         return Condition.NO_QUORUM, Advice(text, f"clusterctl fence {peer}")
     if memory.armed:
@@ -38,6 +44,9 @@ def condition(view: View, memory: Memory) -> tuple[Condition, Advice]:
 
 def _without_peer(view: View, memory: Memory) -> tuple[Condition, Advice]:
     peer, attempts = memory.peer, view.attempts
+    if (doubt := _lasting_doubt(view, peer)) and not attempts.running:
+        advice = Advice(doubt, f"clusterctl fence {peer}")
+        return shot.why_unable(view, memory) or (Condition.NO_QUORUM, advice)
     if view.now < shot.due_at(view) and not attempts.running and not attempts.failed:
         return Condition.WAITING, Advice(f"{peer} is silent, which may be a short stall", "")
     if attempts.failed and (found := shot.why_unable(view, memory)) is None:
@@ -46,6 +55,20 @@ def _without_peer(view: View, memory: Memory) -> tuple[Condition, Advice]:
     if (found := shot.obstacle(view, memory)) is not None and not attempts.running:
         return found
     return Condition.FENCING, Advice(f"{view.me} is fencing {peer}", "")
+
+
+def _lasting_doubt(view: View, peer: str) -> str:
+    """Explain why the peer does not count as lost, long after the store was; "" if it does."""
+    if view.now - view.store_at <= view.timing.dead_man:
+        return ""
+    if not view.peers.pulse_alive:
+        return f"the heartbeat daemon of {view.me} does not work, so {peer} is not fenced"
+    if view.has_probed and view.findings.peer is Member.ANSWERS:
+        return (
+            f"{peer} sends no heartbeats, but its store member answers, so it is not fenced; "
+            "check the networks between the servers"
+        )
+    return ""
 
 
 def refusal(

@@ -279,3 +279,27 @@ def test_a_holder_without_a_quorum_says_so() -> None:
     view = holding(store_at=NOW - 60.0, took_at=NOW - 1.0)
     assert condition(view, memory())[0] is Condition.HOLDING
     assert condition(replace(view, took_at=NOW - 30.0), memory())[0] is Condition.NO_QUORUM
+
+
+@pytest.mark.parametrize(
+    "doubt",
+    [
+        {"findings": replace(NO_PEER, peer=Member.ANSWERS), "quiet_since": NOW},
+        {"peers": silent(pulse_alive=False)},
+    ],
+    ids=["its member answers", "no heartbeat daemon"],
+)
+def test_a_silent_peer_that_will_not_be_fenced_is_reported(doubt: dict[str, Any]) -> None:
+    assert condition(alone(**doubt), memory())[1].next_command == ""
+    view = alone(store_at=NOW - 60.0, **doubt)
+    assert step(view) is None
+    found, advice = condition(view, memory())
+    assert (found, advice.next_command) == (Condition.NO_QUORUM, "clusterctl fence n2")
+    assert condition(view, memory(armed=False))[0] is Condition.NOT_CURRENT
+
+
+def test_a_server_that_cannot_compare_histories_is_not_told_to_fence_its_peer() -> None:
+    booted = memory(armed=False, compared="")
+    _, advice = condition(calm(memory=booted, store_at=NOW - 60.0), booted)
+    assert "cannot compare its history" in advice.text
+    assert advice.next_command == "clusterctl doctor"

@@ -1,0 +1,99 @@
+"""What a pair's agent does when its own files or its own code fail."""
+
+import asyncio
+import errno
+from typing import Any, NoReturn
+
+import pytest
+
+from reconciler.loops.pair_fence import PairFence
+from tests.simulation.pairs.setup import PAIR, both_armed, runs_all
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.pair.faults import pair_of
+from tests.support.simulator.pair.ports import SimPairFiles, SimSpare
+from tests.support.simulator.play import Story, play, until
+from tests.support.simulator.pulse import SimPeers
+
+
+def unreadable(*_: Any) -> NoReturn:
+    raise OSError(errno.EIO, "Input/output error")
+
+
+def passes(story: Story) -> None:
+    outcome = play(1, story, 2, PAIR)
+    assert outcome.violation is None, "\n".join(outcome.trace[-40:])
+
+
+def test_an_unreadable_spare_folder_is_a_problem_and_no_crash(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async def story(cluster: SimCluster) -> None:
+        await both_armed(cluster)
+        agent = cluster.agents["n1"]
+        monkeypatch.setattr(SimSpare, "state", unreadable)
+        await asyncio.sleep(4.0)
+        assert cluster.agents["n1"] is agent
+        assert "Input/output error" in agent.state.snapshot().pair["n1"].record.spare_problem
+
+    passes(story)
+
+
+@pytest.mark.parametrize("file", ["request", "holder"])
+def test_a_file_that_cannot_be_read_does_not_hold_up_a_failover(
+    monkeypatch: pytest.MonkeyPatch, file: str
+) -> None:
+    async def story(cluster: SimCluster) -> None:
+        await both_armed(cluster)
+        agent, read = cluster.agents["n2"], getattr(SimPairFiles, file)
+
+        def fails_on_n2(files: SimPairFiles) -> Any:
+            return unreadable() if files._server == "n2" else read(files)
+
+        monkeypatch.setattr(SimPairFiles, file, fails_on_n2)
+        cluster.freeze("n1")
+        await runs_all(cluster, "n2")
+        assert cluster.agents["n2"] is agent
+        assert agent.state.snapshot().pair["n2"].record.holds
+
+    passes(story)
+
+
+def test_a_fence_attempt_that_raises_is_not_repeated_unnoticed(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    attempts: list[PairFence] = []
+
+    async def broken(fence: PairFence, _: object) -> None:
+        attempts.append(fence)
+        await asyncio.sleep(0.1)
+        raise RuntimeError("a bug")
+
+    async def story(cluster: SimCluster) -> None:
+        await both_armed(cluster)
+        monkeypatch.setattr(PairFence, "_shoot", broken)
+        cluster.freeze("n1")
+        await asyncio.sleep(6.0)
+
+    play(1, story, 2, PAIR)
+    assert attempts
+    assert len(attempts) == len(set(attempts))
+
+
+def test_a_new_agent_without_the_files_of_a_pair_ends_the_daemons_right_to_keep_groups(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """`store recover` and `cluster join` remove the files, and the daemon runs on."""
+    told: list[tuple[str, bool]] = []
+
+    async def story(cluster: SimCluster) -> None:
+        await both_armed(cluster)
+        cluster.freeze("n2")
+        cluster.crash_agent("n1")
+        del pair_of(cluster).run("n1")["memory"]
+        monkeypatch.setattr(
+            SimPeers, "tell_pair", lambda _, word, *, keeps: told.append((word, keeps))
+        )
+        await until(cluster, lambda: bool(told), "the new agent tells its daemon", 4.0)
+
+    passes(story)
+    assert told == [("", False)]
