@@ -53,7 +53,7 @@ def test_purge_keeps_disks_and_their_metadata(tmp_path: Path) -> None:
     fill(state, "db.img", "mirrors/db-disk.mirror", "replaced/app.conf", "monday.backup")
     kept = content(tmp_path)
     fill(state, "etcd/member/db", "store.json", "../../../etc/clusterctl/pki/ca.key")
-    fill(state, "spare/data-5a/member/db", "pair/holder.json")
+    fill(state, "spare/data-5a/member/db", "pair/holder.json", "pair.before-1/data-5a/member/db")
     script = (ROOT / "packaging/deb/postrm").read_text()
     assert "DPKG_ROOT" in script
     done = shell(script, "purge", DPKG_ROOT=str(tmp_path))
