@@ -24,6 +24,7 @@ from clusterctl.bootstrap import (
     first_server,
     pair_remains,
     units,
+    witness_machine,
 )
 from clusterctl.bootstrap.backup import Backup
 from clusterctl.bootstrap.first_server import Identity, open_admin, open_store
@@ -125,6 +126,7 @@ def plan(
 
     If this server lacks the cluster's secrets, they are restored from the backup.
     """
+    witness_machine.refuse_mixed_use(layout)
     layout.prepare()
     if layout.cluster_facts.exists():
         own = read_facts(layout.cluster_facts).cluster

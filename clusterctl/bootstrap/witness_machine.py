@@ -51,7 +51,8 @@ def refuse_mixed_use(layout: Layout) -> None:
             )
     elif names := [w.witness_of for w in layout.witnesses() if w.agent_config.exists()]:
         raise BootstrapError(
-            f"this machine is a witness of {', '.join(names)}, so it can join only with --witness"
+            f"this machine is a witness of {', '.join(names)}, so it cannot be a server too; to "
+            "join another cluster, add --witness"
         )
 
 

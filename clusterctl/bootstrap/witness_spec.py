@@ -86,6 +86,9 @@ class WitnessSpecs:
             raise BootstrapError(f"{address!r} is not an IP address") from error
         if plain.version != self._store_network.version:
             raise BootstrapError(f"the witness needs an IPv{self._store_network.version} address")
+        is_own = plain.is_loopback and not self._store_network.is_loopback
+        if is_own or plain.is_unspecified or plain.is_multicast:
+            raise BootstrapError(f"the servers cannot reach {address}: choose another --address")
         if (known := specs.servers.get(server)) is not None:
             addresses = {*map(ipaddress.ip_address, known.spec.addresses.values())}
             if (known.spec.witness, addresses, known.spec.heartbeat_port) != (True, {plain}, port):

@@ -93,6 +93,8 @@ def why_no_spare(specs: SpecSet, records: StoredRecords, voters: Collection[str]
         return Advice(text, "clusterctl get servers")
     for name, server in sorted(specs.servers.items()):
         session = records.sessions.get(name)
+        if server.spec.witness:
+            return Advice(f"{name} is a witness", "clusterctl get servers")
         if server.spec.fencing is None:
             return Advice(f"{name} has no fence device", "clusterctl explain server.fencing")
         if session is None:

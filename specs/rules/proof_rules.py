@@ -108,6 +108,8 @@ def groups_without_proof(specs: SpecSet) -> list[str]:
 
 def why_no_pair(specs: SpecSet) -> str:
     """Explain what in the specs keeps two servers from being a pair; "" if nothing does."""
+    if witnesses := [name for name, one in sorted(specs.servers.items()) if one.spec.witness]:
+        return f"{witnesses[0]} is a witness"
     if bare := [name for name, one in sorted(specs.servers.items()) if one.spec.fencing is None]:
         return f"{bare[0]} has no fence device"
     if groups := groups_without_proof(specs):

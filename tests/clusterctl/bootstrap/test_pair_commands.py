@@ -27,7 +27,8 @@ from reconciler.adapters.clock import MonotonicClock
 from reconciler.decide.pair.files import Condition, Fork, Holder, Memory, Report
 from reconciler.decide.records.pair import Spare
 from reconciler.plugin import installed
-from tests.clusterctl.bootstrap.pair_setup import Pair
+from reconciler.repository import SpecRepository
+from tests.clusterctl.bootstrap.pair_setup import SERVER, Pair
 from tests.support.cli.fixtures import FakeCluster
 from tests.support.lab.bootstrap_enrolment_setup import FACTS, KEYS
 
@@ -91,6 +92,17 @@ async def test_the_pair_returns_when_a_stuck_joiner_leaves(pair: Pair) -> None:
     pair.admin.remove_user = AsyncMock()  # type: ignore[attr-defined]
     await leaving.leave(connection(pair), pair.admin, installed(), "n3", print)  # type: ignore[arg-type]
     assert (await pair.settle()).is_paired
+
+
+async def test_a_server_and_a_witness_do_not_become_a_pair() -> None:
+    pair = await Pair().install()
+    repository = SpecRepository(pair.store, KEYS)
+    text = SERVER.replace("N", "2") + "  witness: true\n"
+    head = await repository.head()
+    await repository.apply(
+        {"Server/n2": text}, source="", author="", message="", expected_head=head
+    )
+    assert (await pair.settle()).admin.spare_member is None
 
 
 async def test_a_backup_keeps_only_the_wish(pair: Pair, tmp_path: Path) -> None:

@@ -5,11 +5,20 @@ import json
 import socket
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
-from clusterctl.bootstrap import first_server, joining, leaving, recovery, witness_machine
+from clusterctl.bootstrap import (
+    first_server,
+    joining,
+    leaving,
+    recovery,
+    restoring,
+    witness_machine,
+)
 from clusterctl.bootstrap.store_lead import better_leader_by_records
+from clusterctl.bootstrap.witness_spec import WitnessSpecs
 from clusterctl.client.connection import Connection, discover_types
 from clusterctl.client.failure import Failure
 from clusterctl.client.settings import Settings
@@ -115,6 +124,13 @@ async def test_a_refusal_changes_nothing(first: Cluster, joiner: Joiner, message
     assert await first.store.get(KEYS.token(f"server-{joiner.server}")) is None
 
 
+@pytest.mark.parametrize("address", ["127.0.0.1", "0.0.0.0", "224.0.0.1"])
+async def test_it_needs_an_address_that_the_servers_can_reach(first: Cluster, address: str) -> None:
+    facts = FACTS.model_copy(update={"networks": {"store": "10.77.1.0/24"}})
+    with pytest.raises(BootstrapError, match="cannot reach"):
+        await WitnessSpecs(first.store, facts).check("w", address, 7410)
+
+
 async def test_it_is_refused_before_the_first_specs() -> None:
     assert "only after the Cluster" in (await ask(Cluster(), witness()))["error"]
 
@@ -205,6 +221,13 @@ def test_a_machine_is_a_server_or_a_witness(tmp_path: Path) -> None:
     joined(tmp_path / "2")
     with pytest.raises(BootstrapError, match="cannot be a witness too"):
         witness_machine.refuse_mixed_use(Layout(tmp_path / "2", "a"))
+
+
+def test_no_backup_is_restored_on_its_machine(tmp_path: Path) -> None:
+    joined(tmp_path, "a")
+    with pytest.raises(BootstrapError, match="is a witness of a"):
+        restoring.plan(Layout(tmp_path), Mock(), "n1", [HERE])
+    assert not Layout(tmp_path).configuration.exists()
 
 
 def test_commands_find_the_only_witness_or_ask_for_its_name(tmp_path: Path) -> None:

@@ -171,6 +171,12 @@ def test_apply_refuses_proofs_by_time(pair: Pair, proof: str) -> None:
     assert (result.code, "E0503" in result.err) == (2, True)
 
 
+def test_a_server_of_a_pair_cannot_be_made_a_witness(pair: Pair) -> None:
+    assert pair.run("set", "group/shop", "servers=[alpha]", "--yes").code == 0
+    result = pair.run("set", "server/gamma", "witness=true", "--yes")
+    assert (result.code, "cluster pair --off" in result.err) == (5, True), result.err
+
+
 def test_a_level_is_drilled_only_beside_agents_that_know_levels(pair: Pair) -> None:
     words = ("fence", "drill", "gamma", "--yes-i-mean", "gamma", "--level", "1", "--no-wait")
     assert pair.run(*words).code == 0
