@@ -374,6 +374,8 @@ def _state(
         return MirrorState.NEW, (text,), f"clusterctl describe group/{group}"
     holders = " and ".join(record.servers)
     only = f"only {holders} has all acknowledged data"
+    if len(record.servers) > 1:
+        only = f"{holders} have all acknowledged data"
     if serving is None:
         reasons = (only,) if len(record.servers) == 1 else ()
         return (

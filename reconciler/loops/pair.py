@@ -65,7 +65,7 @@ class PairLoop:
         memory = self._files.memory()
         self._memory = memory if memory and memory.boot_id == state.boot_id else None
         self._holder, self._fork = self._files.holder(), self._files.fork()
-        self._is_holder_flushed = False
+        self._is_holder_flushed, self._is_fork_saved = False, True
         self._took_at = NEVER
         self._orders: Orders | None = None
         self._records: Records | None = None
@@ -113,7 +113,9 @@ class PairLoop:
         return self._holder is None and not self._is_holder_flushed
 
     def _flush_step(self) -> Step | None:
-        """Return a step that changes nothing, but flushes the removal of the holder file."""
+        """Return a step that changes nothing, but brings the durable files up to date."""
+        if self._fork is not None and not self._is_fork_saved:
+            return SaveFork(self._fork)
         return SaveMemory(self._memory) if self._memory and self._may_get_file_back else None
 
     def _pause(self, view: View) -> float:
@@ -281,9 +283,10 @@ class PairLoop:
                 self._holder = step.holder
             case SaveFork():
                 self._fork = step.fork or self._fork  # a fork applies even if the disk is full
+                self._is_fork_saved = False
                 self._emit(step.reason)
                 await self._files.save_fork(step.fork)
-                self._fork = step.fork
+                self._fork, self._is_fork_saved = step.fork, True
             case Take():
                 await self._take(step.holder)
                 self._emit(step.reason)

@@ -186,6 +186,8 @@ class EtcdSpare:
         if not spare.is_tested(version):
             lines = " and ".join(spare.TESTED_LINES)
             return f"the spare member is tested with etcd {lines}, but etcd is {version}"
+        if not os.access(self._paths.state, os.W_OK):  # a fence would be followed by no take
+            return f"{self._paths.state} is read-only"
         if not Path(self._admin.key).exists():
             return "the server has no administrator's certificate"
         return "" if has_plan else f"{self._paths.own('plan.json')} could not be written yet"

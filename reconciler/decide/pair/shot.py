@@ -109,10 +109,26 @@ def obstacle(view: View, memory: Memory) -> tuple[Condition, Advice] | None:
         return Condition.NOT_DRILLED, Advice(text, by_hand)
     if orders.spared:
         return Condition.PAUSED, Advice(f"{peer} is not fenced in maintenance mode", by_hand)
+    if may_have_missed_changes(view):
+        text = (
+            f"the agent of {view.me} was away from the store before {peer} fell silent, so it "
+            "cannot tell whether maintenance mode is on"
+        )
+        return Condition.PAUSED, Advice(text, by_hand)
     if orders.leaving:
         text = f"{view.me} is shutting down, so it does not fence {peer}"
         return Condition.PAUSED, Advice(text, by_hand)
     return None
+
+
+def may_have_missed_changes(view: View) -> bool:
+    """Return whether the store may have worked for long after this server last heard from it."""
+    peer, is_read = view.peer, view.records is not None
+    if peer is None or peer.heard_at is None or (is_read and peer.store != "quorum"):
+        return False
+    # An agent that started without the store has the orders of its predecessor.
+    known_at = view.store_at if is_read else view.peers.proven_at
+    return known_at is None or peer.heard_at - known_at > view.timing.dead_man
 
 
 def why_called_off(view: View, began: Memory, level: int | None) -> str:

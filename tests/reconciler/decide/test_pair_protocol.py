@@ -303,3 +303,16 @@ def test_a_server_that_cannot_compare_histories_is_not_told_to_fence_its_peer() 
     _, advice = condition(calm(memory=booted, store_at=NOW - 60.0), booted)
     assert "cannot compare its history" in advice.text
     assert advice.next_command == "clusterctl doctor"
+
+
+def test_orders_from_long_before_the_silence_allow_no_automatic_fence() -> None:
+    """Maintenance mode may have begun while this server's agent was down or hung."""
+    restarted = alone(records=None, peers=silent(proven_at=NOW - 6))
+    assert isinstance(step(restarted), Shoot)
+    was_down = replace(restarted, peers=silent(proven_at=NOW - 60))
+    peer = replace(silent().peers["n2"], store="quorum")
+    was_hung = alone(store_at=NOW - 60, peers=silent(peers={"n2": peer}))
+    for view in (was_down, was_hung):
+        assert step(view) is None
+        assert condition(view, memory())[1].next_command == "clusterctl fence n2"
+    assert isinstance(step(alone(store_at=NOW - 60)), Shoot), "the store was down for both"

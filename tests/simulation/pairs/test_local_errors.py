@@ -6,6 +6,7 @@ from typing import Any, NoReturn
 
 import pytest
 
+from reconciler.decide.pair.view import Histories
 from reconciler.loops.pair_fence import PairFence
 from tests.simulation.pairs.setup import PAIR, both_armed, runs_all
 from tests.support.simulator.cluster import SimCluster
@@ -97,3 +98,30 @@ def test_a_new_agent_without_the_files_of_a_pair_ends_the_daemons_right_to_keep_
 
     passes(story)
     assert told == [("", False)]
+
+
+def test_a_fork_that_could_not_be_saved_is_saved_later(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def different(*_: Any) -> Histories:
+        return Histories.DIFFERENT
+
+    async def story(cluster: SimCluster) -> None:
+        await both_armed(cluster)
+        save, tried, saved = SimPairFiles.save_fork, [], []
+
+        async def fails_once(files: SimPairFiles, fork: Any) -> None:
+            tried.append(files)
+            if tried.count(files) == 1:
+                unreadable()
+            await save(files, fork)
+            saved.append(files._server)
+
+        monkeypatch.setattr(SimPairFiles, "save_fork", fails_once)
+        monkeypatch.setattr(SimSpare, "compare", different)
+        cluster.set_power("n2", False)
+        cluster.set_power("n2", True)
+        await asyncio.sleep(20.0)
+        found.update(saved)
+
+    found: set[str] = set()
+    play(1, story, 2, PAIR)  # a forked pair does not converge
+    assert found == {"n1", "n2"}

@@ -51,7 +51,9 @@ needs_systemd_lab = [
 ]
 
 
-def clusterctl(*arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
+def clusterctl(
+    *arguments: str, check: bool = True, timeout_s: float = COMMAND_TIMEOUT_S
+) -> subprocess.CompletedProcess[str]:
     """One command line, as a user types it."""
     done = subprocess.run(
         [sys.executable, "-m", "clusterctl.app", *arguments],
@@ -59,7 +61,7 @@ def clusterctl(*arguments: str, check: bool = True) -> subprocess.CompletedProce
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
-        timeout=COMMAND_TIMEOUT_S,
+        timeout=timeout_s,
         check=False,
     )
     if check:
@@ -124,7 +126,8 @@ class LabUnderTest:
 
     @classmethod
     def start(cls, directory: Path, *options: str) -> "LabUnderTest":
-        clusterctl("lab", "up", "--dir", str(directory), "--detach", "-o", "json", *options)
+        up = ("lab", "up", "--dir", str(directory), "--detach", "-o", "json", *options)
+        clusterctl(*up, timeout_s=2 * COMMAND_TIMEOUT_S)  # a pair reboots both servers in drills
         return cls(directory)
 
     @classmethod
