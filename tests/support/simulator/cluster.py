@@ -21,6 +21,7 @@ from tests.support.simulator.ears import NETWORKS, path_of_heartbeats
 from tests.support.simulator.facts import Disk, End, Frozen, Powered, Pulse, Tick, Unkillable
 from tests.support.simulator.invariants.convergence import Convergence
 from tests.support.simulator.machine import SimEvents, SimMachine
+from tests.support.simulator.pair.machines import IN_PAIR_LOOP
 from tests.support.simulator.pair.ports import pair_loop, run_pair_loop
 from tests.support.simulator.pair.records import first_records
 from tests.support.simulator.ports import (
@@ -251,6 +252,7 @@ class SimCluster:
 
     async def _run_agent(self, server: str) -> None:
         world, host = self.world, self.world.hosts[server]
+        IN_PAIR_LOOP.set(False)  # a trap in that loop may have ended the previous agent
         rng = random.Random(self.loop.rng.getrandbits(64))
         clock = host.clock
         store = SimStore(world, server, clock, servers=self.names, watch_timing=WatchTiming())
