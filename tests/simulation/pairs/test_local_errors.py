@@ -62,10 +62,10 @@ def test_a_file_that_cannot_be_read_does_not_hold_up_a_failover(
 def test_a_fence_attempt_that_raises_is_not_repeated_unnoticed(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    attempts: list[PairFence] = []
+    attempts: list[float] = []  # no object of the simulation may outlive `play`
 
     async def broken(fence: PairFence, _: object) -> None:
-        attempts.append(fence)
+        attempts.append(fence._state.started_at)
         await asyncio.sleep(0.1)
         raise RuntimeError("a bug")
 
@@ -109,8 +109,8 @@ def test_a_fork_that_could_not_be_saved_is_saved_later(monkeypatch: pytest.Monke
         save, tried, saved = SimPairFiles.save_fork, [], []
 
         async def fails_once(files: SimPairFiles, fork: Any) -> None:
-            tried.append(files)
-            if tried.count(files) == 1:
+            tried.append(files._server)
+            if tried.count(files._server) == 1:
                 unreadable()
             await save(files, fork)
             saved.append(files._server)
