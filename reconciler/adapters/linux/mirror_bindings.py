@@ -274,7 +274,11 @@ def _load(file: Path) -> Binding | None:
 def _file_of(metadata: str) -> Path:
     if is_made(metadata):
         return Path(f"{metadata}.binding")
-    return Path(STATE_DIRECTORY, f"{quote(metadata, safe='')}.binding")
+    return state_file(f"{quote(metadata, safe='')}.binding")
+
+
+def state_file(name: str) -> Path:
+    return Path(STATE_DIRECTORY, name)
 
 
 def is_used(binding: Binding) -> bool:

@@ -66,7 +66,7 @@ def end_all_lineages(directory: Path) -> None:
 def _id_prefix() -> str:
     """Return what the ids of all checkpoints since `end_all_lineages` begin with."""
     try:
-        return Path(bindings.STATE_DIRECTORY, _PREFIX_FILE).read_text()
+        return bindings.state_file(_PREFIX_FILE).read_text()
     except FileNotFoundError:
         return ""
 
