@@ -83,8 +83,9 @@ class PairChange:
         records = read_records(keys, ((item.key, item.value) for item in items))
         # Last, so that the members are at least as recent as the record that describes them.
         members, spare = await self._admin.members(), await self._admin.spare()
-        record = Spare.from_bytes(stored.value)
-        return Situation(record, records, revisions, store.store_id, members, spare)
+        if records.spare is None:
+            raise StoreError(f"this version cannot read the record {keys.spare}")
+        return Situation(records.spare, records, revisions, store.store_id, members, spare)
 
     async def write(self, found: Situation, record: Spare, forget: str = "") -> bool:
         """Store the record, unless it or a server's vote has changed. Return whether it was stored.
@@ -292,4 +293,7 @@ class PairSetup:
         if why_no_spare(self._specs[1], found.records, found.voters) is not None:
             return False
         latest = await self._store.get(self._keys.spare)  # a join may have begun meanwhile
-        return latest is not None and latest.mod_revision == found.revisions[self._keys.spare]
+        if latest is None or latest.mod_revision != found.revisions[self._keys.spare]:
+            return False
+        # Or a server has left. A single member has no quorum beside a spare that never starts.
+        return await self._admin.members() == found.members

@@ -10,6 +10,8 @@ import pytest
 
 from clusterctl.bootstrap.pairing import ABANDONED_S
 from reconciler.decide.records import StoreLife
+from reconciler.ports.store import Put, StoreError, Transaction
+from reconciler.repository import SpecRepository
 from tests.clusterctl.bootstrap.pair_setup import Crash, Pair, member
 from tests.support.lab.bootstrap_enrolment_setup import KEYS
 
@@ -175,3 +177,23 @@ async def test_a_dead_server_is_replaced(pair: Pair, changes: int) -> None:
     pair.admin.started(2)
     pair.start_agent("n2")
     assert (await pair.settle()).is_paired
+
+
+async def test_no_spare_is_added_after_a_server_has_just_left(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    pair, head = await Pair().install(), SpecRepository.head
+
+    async def leaves_meanwhile(repository: SpecRepository) -> object:
+        if len(members := await pair.admin.members()) == 2:
+            await pair.admin.remove(members[1].member_id)
+        return await head(repository)
+
+    monkeypatch.setattr(SpecRepository, "head", leaves_meanwhile)
+    assert (await pair.settle()).admin.spares_added == 0
+
+
+async def test_an_unreadable_record_is_an_error_of_the_store(pair: Pair) -> None:
+    await pair.store.commit(Transaction((), (Put(KEYS.spare, b"{"),)))
+    with pytest.raises(StoreError, match="cannot read the record"):
+        await pair.change.may_promote()
