@@ -178,7 +178,7 @@ CODES: dict[str, str] = {
     "W0652": "a stop timeout is shorter than the last stop took",
     "W0640": "the change affects existing data on a mirror's disks",
     "W0641": "a mount will hide existing files",
-    "W0665": "a monitor relies on a default that is often wrong",
+    "W0665": "a monitor leaves a field at a default that often does not suit the service",
     "W0660": "data that must fail over with a group is not on one of its disks",
 }
 """The meaning of each code. Codes are never reused; those with `W` are warnings."""

@@ -100,7 +100,7 @@ class StoredAccount(Kept):
 class StoredPassword(Kept):
     """A user's password hash, stored where agents cannot read it.
 
-    `nonce` is the account's nonce.
+    The hash counts only while `nonce` equals that of the account's record.
     """
 
     secret_hash: str

@@ -61,7 +61,7 @@ async def protect_new_cluster(store: Store, keys: Keys, key_file: Path) -> None:
 
 
 async def protect(connection: Connection) -> None:
-    """Enable the protection, or finish an interrupted attempt. Raises `Failure`."""
+    """Encrypt synchronised files and hide password hashes; repeatable. Raises `Failure`."""
     from clusterctl.access.accounts import hide_passwords
     from clusterctl.access.vault import Vault
 

@@ -79,7 +79,7 @@ async def ask(settings: Settings, judge: Callable[[Settings, Reply], Answer]) ->
 async def _secured(
     address: str, port: int, names: tuple[str, str], settings: Mapping[str, Any]
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """Start TLS with the site's name, and verify the certificate against it.
+    """Start TLS with the monitor's `host` as the server name, and verify the certificate for it.
 
     For compatibility, a certificate that is valid only for the URL's own host is accepted too.
     """

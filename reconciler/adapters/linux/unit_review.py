@@ -1,4 +1,4 @@
-"""Reviews a service's units for processes that the cluster cannot track, and for their users."""
+"""Finds processes of a service that the cluster cannot track, and the users its units run as."""
 
 import re
 from collections.abc import Iterator

@@ -135,8 +135,8 @@ def is_over(snapshot: Snapshot, record: Ownership) -> bool:
 def misplaced(snapshot: Snapshot, group: str, owner: str) -> str | None:
     """Explain why a hybrid disk's standby group must leave `owner`; None if it may stay.
 
-    It must leave when the owner's side has become the primary. It stays until the main group is
-    online on that side or has stopped again, because the main group may take over its data.
+    It must leave once the owner's side has become the primary. The move waits until the main group
+    is online there or has stopped again, because the main group may need the standby group's data.
     """
     pairing = snapshot.specs.pairings.get(group)
     if pairing is None or not pairing.follows:

@@ -9,7 +9,7 @@ EVENTS: tuple[EventType, ...] = (
     error(
         "extension_failed",
         "type package error",
-        "The agent cannot use a type from another package, and refuses specs that need it.",
+        "The agent failed to load a type from an extension package, and refuses specs that use it.",
         "Fix or remove the package, run `reconciler --check`, and restart the agent.",
     ),
     warning(
