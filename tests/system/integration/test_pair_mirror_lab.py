@@ -15,7 +15,7 @@ import pytest
 from tests.support.lab import pair_lab as pair
 from tests.support.lab.lab_under_test import LabUnderTest, clusterctl, eventually, needs_lab
 from tests.support.lab.pair_lab import SERVERS, WAIT_S, Writer
-from tests.support.lab.restore_lab_setup import address, stop_etcd, with_etcd_when
+from tests.support.lab.restore_lab_setup import address, with_etcd_when
 from tests.support.mirror.mirror_lab_setup import SPECS, _is_mounted, _mirror_log, _stored
 from tests.support.mirror.operator_lab_setup import is_in, online, row, rows
 from tests.support.mirror.pair import usable
@@ -120,6 +120,13 @@ def test_two_false_confirmations(lab: LabUnderTest) -> None:
 
     keep(lab, "n1", give_up="n2")  # n2 has the newer epoch
     assert rows(lab, "n2") & {"only-n1", "only-n2"} == {"only-n1"}
+
+
+def stop_etcd(lab: LabUnderTest, server: str) -> None:
+    """Stop the server's own member. Its spare runs on: the commands must stop that themselves."""
+    disable = "mkdir -p /etc/clusterctl/disabled; touch /etc/clusterctl/disabled/etcd"
+    lab.output(server, "sh", "-c", disable)
+    lab.lab("kill", f"{server}/etcd")
 
 
 def keep(lab: LabUnderTest, kept: str, give_up: str) -> None:
