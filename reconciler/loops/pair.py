@@ -194,8 +194,12 @@ class PairLoop:
         before, self._report = self._report, report
         is_new = report and (before is None or before.condition is not report.condition)
         if report and is_new and report.next_command and report.condition is not Condition.FORKED:
-            fields = {"reason": report.text, "next_command": report.next_command}
-            state.events.emit("pair_blocked", server=report.peer, **fields)
+            state.events.emit(
+                "pair_blocked",
+                server=report.peer,
+                reason=report.text,
+                next_command=report.next_command,
+            )
         with suppress(OSError):  # commands then say that the agent does not answer
             self._files.publish(report)
 
@@ -254,11 +258,11 @@ class PairLoop:
         for put in puts:
             state.cache.apply_own(put.key, put.value, result.revision)
         for write in writes:
-            self._emit(write.reason)
+            self._announce(write.reason)
         state.wake()
         return True
 
-    def _emit(self, reason: Reason | None) -> None:
+    def _announce(self, reason: Reason | None) -> None:
         if reason is not None:
             self._state.events.emit(reason.name, **dict(reason.fields))
 
@@ -284,12 +288,12 @@ class PairLoop:
             case SaveFork():
                 self._fork = step.fork or self._fork  # a fork applies even if the disk is full
                 self._is_fork_saved = False
-                self._emit(step.reason)
+                self._announce(step.reason)
                 await self._files.save_fork(step.fork)
                 self._fork, self._is_fork_saved = step.fork, True
             case Take():
                 await self._take(step.holder)
-                self._emit(step.reason)
+                self._announce(step.reason)
             case Wake():
                 await self._spare.wake()
                 self._probes.forget_spare()
@@ -312,7 +316,7 @@ class PairLoop:
         before, self._memory = self._memory, step.memory
         if not (before and step.memory and before.member == step.memory.member):
             self._probes.forget()
-        self._emit(step.reason)
+        self._announce(step.reason)
 
     async def _take(self, holder: Holder) -> None:
         try:
@@ -341,7 +345,7 @@ class PairLoop:
             return
         await self._remove_holder()
         self._fence.proof = None
-        self._emit(reason)
+        self._announce(reason)
 
     async def _remove_holder(self) -> None:
         try:

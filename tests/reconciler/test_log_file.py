@@ -39,7 +39,7 @@ def test_following_across_rotations_loses_and_repeats_nothing(path: Path) -> Non
     for _ in range(100):
         log.write(b"flood\n")
     reader.news()
-    assert "left out" in reader.problem
+    assert "were omitted" in reader.problem
 
 
 def test_half_a_line_waits_once_and_an_emptied_file_is_read_anew(path: Path) -> None:

@@ -3,12 +3,12 @@
 import asyncio
 import http.client
 import json
-import ssl
 from contextlib import closing
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from reconciler.adapters.etcd.endpoints import TlsFiles
+from reconciler.tls_trust import client_context
 
 _MAX_BYTES = 4096
 
@@ -36,7 +36,7 @@ async def ask_lines(url: str, tls: TlsFiles, timeout_s: float) -> Lines | None:
 
 
 def _get(url: str, tls: TlsFiles, timeout_s: float) -> bytes:
-    context = ssl.create_default_context(cafile=tls.ca)
+    context = client_context(str(tls.ca))
     context.load_cert_chain(tls.cert, tls.key)
     connection = http.client.HTTPSConnection(
         urlsplit(url).netloc, timeout=timeout_s, context=context

@@ -55,7 +55,7 @@ def test_a_restart_can_be_made_to_wait_for_a_yes(site: Site) -> None:
     site.cluster.online()
     site.save("more.ymal", group("more"))
     first = site.sync("--confirm-stops")
-    assert (first.code, "more.ymal  warning: left out" in first.out) == (0, True)
+    assert (first.code, "more.ymal  warning: this file looks like a spec" in first.out) == (0, True)
     site.save("cluster.yaml", SPECS.replace("http.server", "other"))
     asked = site.sync("--confirm-stops")
     assert (asked.code, "web-server restarts on n1" in asked.out) == (5, True)

@@ -32,4 +32,4 @@ def test_heartbeats_name_the_generation_of_the_store(pulse: Pulse) -> None:
     now = time.monotonic()
     proof_age(pulse, now, proven_at=None, generation=2)
     proof_age(pulse, now, proven_at=None)  # an older agent
-    assert pulse._summary.told[-1] == 2
+    assert pulse._summary.told[4] == 2

@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from clusterctl.bootstrap import units
-from clusterctl.host.layout import BootstrapError
+from clusterctl.bootstrap.witness_machine import units_of
+from clusterctl.host.layout import BootstrapError, Layout
 from reconciler.adapters.linux.notify import READY, notify
 from reconciler.spare import SparePaths
 
@@ -91,9 +92,12 @@ def test_units_that_are_started_are_packaged() -> None:
     by_hand = ["clusterctl-sync.service"]
     packaged = {path.name for path in UNITS.iterdir()}
     started = {units.ETCD, units.AGENT, units.ENROLMENT, units.DRAIN, units.STATUS}
+    started |= {name.replace("@demo", "@") for name in units_of(Layout(witness_of="demo"))}
     assert {*started, units.SPARE, units.SPARE_PATH, *by_hand} == packaged
     for path in UNITS.iterdir():
-        assert re.search(r"^ConditionPathExists=/etc/clusterctl/", path.read_text(), re.MULTILINE)
+        assert re.search(
+            r"^ConditionPathExists=/etc/clusterctl(-witness/%i)?/", path.read_text(), re.MULTILINE
+        )
 
 
 def values(unit: str, key: str) -> list[str]:
