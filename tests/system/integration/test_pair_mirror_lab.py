@@ -145,7 +145,8 @@ def keep(lab: LabUnderTest, kept: str, give_up: str) -> None:
     eventually(lambda: "fence confirm" in lab.run(kept, *restored)[2], "a generation", WAIT_S)
     lab.output(kept, "clusterctl", "fence", "confirm", give_up, "--yes-i-mean", give_up)
     promote = ("clusterctl", "mirror", "promote", "data", "--server", kept, "--accept-data-loss")
-    eventually(lambda: "mirror promote" in lab.run(kept, "clusterctl", "why", "db")[1], "why", 30)
+    shown = ("clusterctl", "mirror", "status", "data")
+    eventually(lambda: "mirror promote" in lab.run(kept, *shown)[1], "the next step", WAIT_S)
     lab.output(kept, *promote, "--why", "the pair forked")
     pair.wait_mounted(lab, kept)
 
