@@ -50,7 +50,7 @@ def lab(servers: LabUnderTest) -> Iterator[LabUnderTest]:
         yield servers
         for name in SERVERS:
             if pair.is_on(servers, name):
-                logs = "/var/log/clusterctl/etcd* /run/clusterctl/mirrors/data/engine.log"
+                logs = "/var/log/clusterctl/*.log /run/clusterctl/mirrors/data/engine.log"
                 print(name, *servers.run(name, "sh", "-c", f"tail -n 15 {logs}"))
 
 
