@@ -165,9 +165,15 @@ def keep(lab: LabUnderTest, kept: str, give_up: str) -> None:
     assert digest(lab, give_up) == before
     clusterctl("mirror", "discard", "data", "--server", give_up, "--why", f"{kept} was chosen")
     is_in("in-sync")
+    for name in (give_up, kept):  # a recovered store knows of no drill
+        clusterctl("wait", "cluster/demo", "--for", "armed", "--timeout", "90s")
+        clusterctl("drain", name)
+        clusterctl("fence", "drill", name, "--yes-i-mean", name)
+        clusterctl("undrain", name)
+        is_in("in-sync")
     pair.mend(lab)
     assert pair.forked(lab) == []
-    clusterctl("move", "db", "--to", give_up)
+    assert online(*SERVERS) == give_up
 
 
 def test_only_the_holder_serves_after_booting_alone(lab: LabUnderTest) -> None:
