@@ -31,6 +31,7 @@ from reconciler.adapters.linux.database_files import files_outside
 from reconciler.adapters.linux.diagnostics import answers
 from reconciler.adapters.linux.emergency import AddressProber
 from reconciler.adapters.linux.existing_data import DataInspector
+from reconciler.adapters.linux.exit_timer import exit_if_stuck
 from reconciler.adapters.linux.gauges import LinuxGauges
 from reconciler.adapters.linux.host import LinuxHost
 from reconciler.adapters.linux.local_state import FileLocalState
@@ -221,6 +222,7 @@ class Agent:
         """Run the agent until it is cancelled or a loop fails."""
         with closing(self.probes):
             async with self.host, asyncio.TaskGroup() as tasks:
+                tasks.create_task(exit_if_stuck(self._code_if_stuck))
                 tasks.create_task(self.peers.run())
                 tasks.create_task(bound_share(self.clock))
                 tasks.create_task(self.events.publish(self.store))
@@ -244,6 +246,9 @@ class Agent:
                 tasks.create_task(self.pair.run())
                 tasks.create_task(self.mirror_gate.run())
                 tasks.create_task(self.loops.run())
+
+    def _code_if_stuck(self) -> int:
+        return EXIT_STAY_AWAY if self.state.ended.is_set() else EXIT_RESTART
 
     async def _take_part_in_procedures(self) -> None:
         with closing(LinuxRunners(self.config.run_directory / "update")) as runners:
