@@ -22,6 +22,7 @@ from clusterctl.access.accounts import (
 from clusterctl.access.audit import Auditor, read_audit
 from clusterctl.access.roles import Caller, Method, NotLoggedIn, Role
 from clusterctl.access.vault import Vault
+from clusterctl.app import cli
 from clusterctl.bootstrap import backup, restoring
 from clusterctl.bootstrap.revival import revive
 from clusterctl.cli.commands import backup as backup_command
@@ -166,5 +167,7 @@ def test_a_restore_says_how_to_replace_the_keys_that_come_back(
         endpoint="",
     )
     monkeypatch.setattr(backup_command, "_restore", AsyncMock(return_value=(todo, 1)))
-    said = CliRunner().invoke(backup_command.restore, ["a.backup", "-o", output]).output
+    # click keeps the help option of a command's first context, which later tests would see.
+    arguments = ["a.backup", "-o", output]
+    said = CliRunner().invoke(backup_command.restore, arguments, **cli.context_settings).output
     assert f"clusterctl cluster rotate-ca --yes-i-mean {KEYS.cluster}" in said
