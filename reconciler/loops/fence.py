@@ -260,7 +260,6 @@ class FenceLoop:
             confirmed_at=confirmed_at,
             answered=dict(probe.answered),
             member_answers=member_answers,
-            ended_boot=report.boot_id,
         )
         return outcome, detail, report.guid
 

@@ -345,15 +345,13 @@ def judge_power_off(
     confirmed_at: float,
     answered: dict[str, str],
     member_answers: bool,
-    ended_boot: str | None = None,
 ) -> tuple[FenceOutcome, str]:
     """Check a fence device's report against other evidence, and return (outcome, message).
 
     `expected_guid` is the configured or discovered GUID that the device must report. `identified`
     means that the device certainly belongs to the victim. `answered` maps each address of the
     victim's groups that still responds to its MAC address. `member_answers` means that the victim's
-    etcd member responded after the power-off. `ended_boot` is set by a device that resets one boot
-    instead of cutting the power; heartbeats of the next boot do not contradict that.
+    etcd member responded after the power-off.
     """
     if not after_off:
         return FenceOutcome.FAILED, "the device still reports power on after the power-off command"
@@ -364,8 +362,7 @@ def judge_power_off(
     if peer is None or not peers.pulse_alive:
         text = f"{REPORTS_OFF}, but this server cannot check the heartbeats of {victim}"
         return FenceOutcome.FAILED, text
-    has_rebooted = ended_boot is not None and peer.boot_id not in (None, ended_boot)
-    if peer.heard_at is not None and peer.heard_at > confirmed_at and not has_rebooted:
+    if peer.heard_at is not None and peer.heard_at > confirmed_at:
         text = f"{REPORTS_OFF}, but {victim} still sends heartbeats"
         return FenceOutcome.CONTRADICTED, text
     if answered:
@@ -375,7 +372,7 @@ def judge_power_off(
     if member_answers:
         text = f"{REPORTS_OFF}, but the etcd member on {victim} still answers"
         return FenceOutcome.CONTRADICTED, text
-    if not peer.silent and not has_rebooted:
+    if not peer.silent:
         text = f"{REPORTS_OFF}, but the heartbeats of {victim} have not timed out on every path"
         return FenceOutcome.CONTRADICTED, text
     if not before_on and not identified:

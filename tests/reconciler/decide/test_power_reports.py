@@ -135,20 +135,3 @@ def test_an_answer_from_before_the_suspicion_is_asked_for_again(age_s: float, as
     scene = Scene().own("n3").suspect("n3", missed=3)
     scene.members = tuple(StoreMember(name, scene.now - age_s) for name in ("n1", "n2", "n3"))
     assert (AskMembers() in scene.decide().effects) is asks
-
-
-@pytest.mark.parametrize(
-    ("ended_boot", "heard_boot", "outcome"),
-    [
-        ("old", "new", FenceOutcome.CONFIRMED_OFF),
-        ("old", "old", FenceOutcome.CONTRADICTED),
-        ("old", None, FenceOutcome.CONTRADICTED),
-        (None, "new", FenceOutcome.CONTRADICTED),
-    ],
-)
-def test_only_a_poison_pill_is_not_contradicted_by_the_next_boot(
-    ended_boot: str | None, heard_boot: str | None, outcome: FenceOutcome
-) -> None:
-    peer = PeerView("n3", {}, CONFIRMED_AT + 0.01, False, False, boot_id=heard_boot)
-    peers = PeersView(taken_at=CONFIRMED_AT, peers={"n3": peer}, pulse_alive=True)
-    assert judge(peers=peers, ended_boot=ended_boot)[0] is outcome

@@ -121,8 +121,11 @@ def test_a_poison_pill_is_a_proof(lab: LabUnderTest) -> None:
     pair.change(lab, "server/n1", watchdog=watchdog, fencing=fencing)
     clusterctl("drain", "n1")
     drill = [sys.executable, "-m", "clusterctl.app", "fence", "drill", "n1", "--yes-i-mean", "n1"]
+    fences = pair.count(lab, "fence_executed")
     with subprocess.Popen([*drill, "--level", "1"]) as process:
         eventually(lambda: not pair.is_on(lab, "n1") or process.poll() is not None, "off", WAIT_S)
+        # A server that boots within the pill's wait contradicts it with its new heartbeats.
+        eventually(lambda: pair.count(lab, "fence_executed") > fences, "the pill's wait", WAIT_S)
         lab.lab("power", "n1", "on")  # the lab's watchdog cuts the power, where a real one resets
         assert process.wait(2 * WAIT_S) == 0
     clusterctl("undrain", "n1")
