@@ -194,7 +194,11 @@ def test_only_the_holder_serves_after_booting_alone(lab: LabUnderTest) -> None:
 
     fences = pair.count(lab, "fence_requested")
     lab.lab("power", "n1", "on")
-    eventually(lambda: pair.condition(lab, "n1") == "not-current", "n1 says why it waits", 20)
+    eventually(
+        lambda: "store recover --lost n2" in "".join(lab.run("n1", "clusterctl", "status")[1:]),
+        "n1 says why it waits",
+        WAIT_S,
+    )
     time.sleep(8)  # longer than the stall tolerance and the fence delay
     assert (_is_mounted(lab, "n1"), pair.holders(lab)) == (False, ["n2"])
     assert pair.count(lab, "fence_requested") == fences
@@ -215,7 +219,7 @@ def test_a_holder_is_restored_from_an_old_snapshot(lab: LabUnderTest, tmp_path: 
     eventually(lambda: pair.holders(lab) == ["n1"], "n1 takes the vote", WAIT_S)
     row(lab, "n1", "older")
     lab.lab("pause", "n1")
-    shutil.copytree(state, snapshot, symlinks=True)
+    shutil.copytree(state, snapshot, symlinks=True, ignore=shutil.ignore_patterns("wake"))
     lab.lab("resume", "n1")
     pair.mend(lab)
     is_in("in-sync")
