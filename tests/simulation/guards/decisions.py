@@ -272,7 +272,7 @@ def no_memory_of_lies(patch: Patch) -> None:
 
 def no_time_of_the_level(patch: Patch) -> None:
     """An attempt has the time that its fence level gives it."""
-    patch.setattr(fencing, "_power_off_s", lambda _level: fencing.POWER_OFF_S)
+    patch.setattr(fencing, "power_off_s", lambda _level: fencing.POWER_OFF_S)
 
 
 def no_end_with_the_session(patch: Patch) -> None:
@@ -335,7 +335,7 @@ def no_dead_man(patch: Patch) -> None:
 def no_reboot_limit(patch: Patch) -> None:
     """A monitor resets its server at most once an hour, and no server is reset without end."""
     patch.setattr("reconciler.decide.local.monitor_recovery.FINAL_AGAIN_S", 0.0)
-    patch.setattr("reconciler.decide.local.monitor_recovery.machine_obstacle", lambda _snapshot: "")
+    patch.setattr("reconciler.decide.local.monitor_recovery.machine_obstacle", lambda *_: "")
 
 
 def no_rest_of_a_group(patch: Patch) -> None:

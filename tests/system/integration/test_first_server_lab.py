@@ -80,7 +80,7 @@ def rotate_ca(lab: LabUnderTest) -> None:
     assert "departed-keys" in lab.run("n2", "clusterctl", "doctor")[1]
     for server, options in (("n2", ("--yes-i-mean", lab.plan.name)), ("n3", ())):
         code, _, error = lab.run(server, *rotate, *options)
-        assert (code, "must be restarted on: n1, n2, n3" in error) == (5, True), error
+        assert (code, "must be restarted on these servers: n1, n2, n3" in error) == (5, True), error
         for name in NAMES:
             shell(lab, name, "clusterctl cluster refresh")
     assert "former keys no longer work" in lab.output("n1", *rotate)

@@ -51,6 +51,7 @@ async def test_the_process_comes_on_demand_and_rests_with_its_ports_open(world: 
 
         spec = ListenerSpec(port=free_port(), serve=("api", "groups"))
         state.specs = SimpleNamespace(revision=1, notifiers={}, servers={}, resources={})
+        state.specs.witnesses = frozenset()
         state.specs.listeners = {"main": SimpleNamespace(spec=spec)}
         for wake in wakes:
             wake.set()
