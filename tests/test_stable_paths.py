@@ -46,9 +46,12 @@ IMPORTED_BY_TYPES = (
 # Released names that the project itself no longer uses.
 RELEASED_NAMES = {
     "reconciler.adapters.linux.disks": "LinuxDisks.resting_mirror",
+    "reconciler.adapters.etcd.failover": "EtcdFailover.is_lost_leader EtcdFailover.replace_leader",
+    "reconciler.fences.redfish": "RedfishDevice.question_s",
     "reconciler.plugin": "Registry.fence_device",
-    "reconciler.ports.disks": "RestingMirror",
+    "reconciler.ports.disks": "RestingMirror Disks.resting_mirror",
     "reconciler.ports.peers": "PathView PeerView",
+    "reconciler.ports.store_failover": "StoreFailover.is_lost_leader StoreFailover.replace_leader",
     "reconciler.resources.floating_ip": "SHORTEST_PAUSE_S SUBNET_PATIENCE_S",
     "reconciler.resources.job": "LOOK_S LONGEST_SLEEP_S",
     "reconciler.resources.mirror_disk": "LOOK_EVERY_S ANEW_S",

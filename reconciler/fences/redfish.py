@@ -109,6 +109,7 @@ class RedfishDevice(BmcDevice[Redfish, "RedfishSession"]):
     what = "Redfish"
     identity = "UUID"
     pauses_s = (0.05, 0.5)
+    question_s = 1.0  # released name; no longer used
 
     async def identify(self, seconds: int) -> None:
         """Switch the locator LED on, or off if `seconds` is 0.

@@ -100,6 +100,10 @@ class Disks(Protocol):
         """
         ...
 
+    async def resting_mirror(self, disk: str) -> IdleMirror:
+        """Do the same as `idle_mirror`; this is its released name."""
+        ...
+
     async def reserve(self, device: str, resource: str, permit: Permit) -> str:
         """Make the disk refuse the writes of every other server, and return its device node.
 

@@ -4,9 +4,10 @@ from collections.abc import Collection
 from urllib.parse import urlsplit
 
 from reconciler.adapters.etcd.endpoints import Endpoint, Endpoints
+from reconciler.ports.store_failover import StoreFailover
 
 
-class EtcdFailover:
+class EtcdFailover(StoreFailover):
     """Tells one etcd client which servers have failed, so that it avoids their members."""
 
     def __init__(self, endpoints: Endpoints) -> None:
