@@ -59,6 +59,7 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.local.circumstances import circumstances
 from reconciler.decide.local.elsewhere import elsewhere
 from reconciler.decide.records import Phase, Record
+from reconciler.decide.records.readiness import Lack, LackCode
 from reconciler.decide.snapshot import Specs
 from reconciler.extension_guards import as_value_error
 from reconciler.loops.agent_loops import AgentLoops, AgentPorts
@@ -93,7 +94,6 @@ from reconciler.ports.probes import ProbeUnavailable, Sample
 from reconciler.ports.store import StoreError, Unavailable
 from reconciler.repository import RepositoryError, SpecRepository
 from reconciler.spare import SparePaths
-from reconciler.spec_revisions import load_stored
 from reconciler.vocabulary import vocabulary_id
 from specs.building import build_models
 from specs.document import Model
@@ -313,12 +313,12 @@ class Agent:
         except RepositoryError as error:  # garbage-collected while we read, or only partly written
             raise Unavailable(str(error)) from error
         # Thousands of objects take seconds to parse: challenges must be answered meanwhile.
-        with as_value_error():
-            return stored.revision, await asyncio.to_thread(load_stored, stored, self.types)
+        return stored.revision, await asyncio.to_thread(self.types.load, stored)
 
     def _driver(self, resource: Resource) -> Driver:
         if not isinstance(resource.spec, ResourceType):
-            return LeftoverDriver(self.host, resource.metadata.name)
+            problem = resource.spec.why_type_is_unusable
+            return LeftoverDriver(self.host, resource.metadata.name, problem)
         return bind(resource, self._place(resource))
 
     async def _follow(self, resource: Resource) -> None:
@@ -330,6 +330,8 @@ class Agent:
             await resource.spec.unfollow(self._place(resource))
 
     async def _check_start(self, resource: Resource, mount_points: tuple[str, ...]) -> StartCheck:
+        if problem := resource.spec.why_type_is_unusable:
+            return StartCheck((Lack(code=LackCode.OTHER, name=problem),))
         if not isinstance(resource.spec, ResourceType):
             return StartCheck()
         applied = self.state.specs.resources.values() if self.state.specs else ()

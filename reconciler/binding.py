@@ -257,8 +257,9 @@ async def _ended(task: "asyncio.Future[None]") -> None:
 class LeftoverDriver:
     """The driver of a resource known only by name. It can observe and stop it, but not start it."""
 
-    def __init__(self, host: Host, name: str) -> None:
+    def __init__(self, host: Host, name: str, problem: str = "") -> None:
         self._host, self._name = host, name
+        self._problem = problem or "the resource's spec is not available"
 
     async def observe(self) -> Observation:
         try:
@@ -269,13 +270,13 @@ class LeftoverDriver:
             return Observation(ResourceState.UNKNOWN, reason=str(error))
         if epoch is None:
             return Observation(ResourceState.INACTIVE)
-        return Observation(ResourceState.ACTIVE, "the resource's spec is not available", epoch)
+        return Observation(ResourceState.ACTIVE, self._problem, epoch)
 
     async def prepare(self) -> None:
         """Do nothing, because this driver never starts a resource."""
 
     async def activate(self, permit: Permit) -> None:  # noqa: ARG002 - nothing is ever started
-        raise ResourceError("the resource's spec is not available", retry=False)
+        raise ResourceError(self._problem, retry=False)
 
     async def migrate(self, epoch: int, to: str, tell: Callable[[str], None]) -> bool:  # noqa: ARG002
         return False

@@ -140,6 +140,11 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
         return DriftRule(pause_s, f"driftPolicy: {self.drift_policy}")
 
     @property
+    def why_type_is_unusable(self) -> str:
+        """Return why this agent has only a placeholder for the resource's type, or ""."""
+        return ""
+
+    @property
     def one_writer(self) -> bool:
         """Return whether a second writer would damage the resource's data.
 

@@ -61,7 +61,9 @@ class RegisteredPower:
         try:
             return self._registry.fence_settings(level)
         except KeyError:
-            raise FenceError(f"there is no fence type {level.get('type')!r}") from None
+            name = str(level.get("type"))
+            problem = self._registry.problem("fence", name)
+            raise FenceError(problem or f"there is no fence type {name!r}") from None
         except ValidationError as error:
             first = error.errors(include_input=False, include_url=False)[0]
             where = ".".join(str(part) for part in first["loc"])

@@ -236,9 +236,10 @@ class LocalGroup:
     `fails_everywhere` means that the group would also fail on every other server.
 
     `stuck` tells why a resource could not be stopped. `stuck_untried` means that no stuck resource
-    ever ran, or that nothing of the group was started since the server booted. `left` lists
-    resources that never ran and were skipped when the rest was stopped. `migrated_to` is the server
-    to which all running resources were live-migrated.
+    ever ran, or that nothing of the group was started since the server booted. `lacks_type`
+    means that the stop needs an extension that this agent could not load. `left` lists resources
+    that never ran and were skipped when the rest was stopped. `migrated_to` is the server to which
+    all running resources were live-migrated.
     """
 
     group: str
@@ -252,6 +253,7 @@ class LocalGroup:
     fails_everywhere: bool = False
     migrated_to: str = ""
     paused: bool = False  # its runner only watches
+    lacks_type: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,8 @@
 
 import asyncio
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import suppress
 from typing import Annotated, Any, Literal, Self, TypeVar
 
 from pydantic import ConfigDict, Field, ValidationInfo, field_validator
@@ -75,9 +76,9 @@ class All(FenceType):
     @field_validator("devices")
     @classmethod
     def _read_power(cls, devices: tuple[dict[str, Any], ...]) -> tuple[dict[str, Any], ...]:
-        for device in devices:
-            if not _settings(device).reads_power:
-                kind = device.get("type")
+        for one in _usable(devices):
+            if not one.reads_power:
+                kind = one.type
                 raise ValueError(
                     f"'{kind}' cannot read the power state: put it in a separate fencing level"
                 )
@@ -88,8 +89,8 @@ class All(FenceType):
     def _longest(cls, timeout: float | None, info: ValidationInfo) -> float | None:
         if timeout is not None or "devices" not in info.data:
             return timeout
-        found = (_settings(device) for device in info.data["devices"])
-        return max(float(getattr(one, "timeout", None) or 0.0) for one in found) or None
+        found = (getattr(one, "timeout", None) for one in _usable(info.data["devices"]))
+        return max((float(each or 0.0) for each in found), default=0.0) or None
 
     @property
     def tells_whose(self) -> bool:
@@ -132,11 +133,22 @@ class All(FenceType):
 
 
 def _settings(device: dict[str, Any]) -> FenceType:
-    """Return the settings of one device. Raises `ValueError` for a type that is not installed."""
+    """Return the settings of one device. Raises `FenceError` for a type that is not installed."""
     try:
         return installed().fence_settings(device)
     except KeyError:
-        raise ValueError(f"there is no fence type {device.get('type')!r}") from None
+        raise FenceError(f"there is no fence type {device.get('type')!r}") from None
+
+
+def _usable(devices: tuple[dict[str, Any], ...]) -> Iterator[FenceType]:
+    """Yield the settings of the devices that this server can use.
+
+    The loader has reported invalid devices already, except where an agent accepts a placeholder
+    for a broken extension. The level then fails when it is used.
+    """
+    for device in devices:
+        with suppress(FenceError, ValueError):
+            yield _settings(device)
 
 
 class AllDevices:

@@ -36,6 +36,8 @@ class GroupPause:
         """Return a message for each resource that is not in its desired state."""
         if not self.is_on:
             return []
+        if problem := self._here.unmanageable():
+            return [problem]
         if phase is not Phase.ONLINE and not self._here.slots:
             return ["no resource of the group is running, and none is started in maintenance mode"]
         return [

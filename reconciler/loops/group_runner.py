@@ -102,7 +102,7 @@ class GroupRunner:
             self._stop_tries = 0
             self._gate.reset(paused=want.paused, cleared=cleared)
             self._want, self._revision = want, revision
-            (self._resumed.clear if want.paused else self._resumed.set)()
+            (self._resumed.clear if self._is_paused() else self._resumed.set)()
             self._kick.set()
 
     @property
@@ -247,7 +247,8 @@ class GroupRunner:
                 return
 
     def _is_paused(self) -> bool:
-        return self._want is not None and self._want.paused
+        """Return whether the group is only observed: in maintenance mode, or for lack of a type."""
+        return (self._want is not None and self._want.paused) or bool(self._here.unmanageable())
 
     async def _only_watch(self) -> None:
         """Observe a paused group, and report manual changes to it.
@@ -259,7 +260,7 @@ class GroupRunner:
         try:
             while True:
                 is_last = not self._is_paused()
-                is_whole = await self._pause.look(self._epoch)
+                is_whole = await self._pause.look(self._epoch) and not self._here.unmanageable()
                 if is_whole and not self._settled:
                     self._settled_at = self._state.clock.now()
                 self._settled, self._asked = is_whole, None
@@ -533,6 +534,12 @@ class GroupRunner:
         For a RELEASE request, the epoch is first recorded as abandoned, so that it cannot be
         started again.
         """
+        if want.want is Want.RELEASE and (problem := self._here.unmanageable()):
+            # It could not be released anyway, so the rest of the group keeps serving.
+            self._stop_tries += 1
+            self.stuck = problem
+            self._publish()
+            return
         if want.want is Want.RELEASE and not self._drop_epoch(want.epoch):
             return
         if self.phase is Phase.OFFLINE and self._epoch == want.epoch and not self.slots:
@@ -647,6 +654,7 @@ class GroupRunner:
             self.stuck,
             self._failed_spec if self.failure else "",
             stuck_untried=bool(self.stuck) and self._stuck_untried,
+            lacks_type=bool(self.stuck and self._here.unmanageable()),
             left=self._left,
             fails_everywhere=bool(self.failure) and self._fails_everywhere,
             migrated_to=self._migrated_to,
@@ -670,6 +678,7 @@ class GroupRunner:
         waits += self._unwanted if self.phase is Phase.ONLINE else ()
         still = FROZEN if self._freeze.is_on else self._gate.reason
         reasons = tuple(text for text in (self.failure, self.stuck, still, *left, *waits) if text)
+        reasons = tuple(dict.fromkeys(reasons))
         slots = self._here.shown(self._specified())
         specs = self._state.specs
         found: dict[str, Any] = {

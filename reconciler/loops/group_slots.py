@@ -30,11 +30,27 @@ class GroupSlots:
     ) -> None:
         self.group, self._state, self._make = group, state, make_driver
         self.slots = {n: self._slot(resource) for n, resource in adopted.items()}
+        self._adopted = dict(self.slots)
         self.rested: dict[str, ResourceSlot] = {}
         self.unstopped: tuple[str, ...] = ()
 
     def _slot(self, resource: Resource) -> ResourceSlot:
         return ResourceSlot(resource, self._make(resource), self._state)
+
+    def unmanageable(self) -> str:
+        """Explain why a resource that an earlier agent started cannot be stopped; "" if none."""
+        return next(filter(None, map(self._why_unmanageable, self._adopted)), "")
+
+    def _why_unmanageable(self, name: str) -> str:
+        specs = self._state.specs
+        resource = specs.resources.get(name) if specs else None
+        is_adopted = name in self._adopted and self.slots.get(name) is self._adopted[name]
+        if resource is None or not is_adopted or not resource.spec.why_type_is_unusable:
+            return ""
+        return (
+            f"{name} is not managed, because the {resource.spec.why_type_is_unusable}; repair the "
+            f"package on {self._state.me}, and run `systemctl restart clusterctl-agent` there"
+        )
 
     def hold(self, resources: Mapping[str, Resource]) -> None:
         """Treat these resources as possibly running from now on."""
@@ -117,6 +133,8 @@ class GroupSlots:
                     raise result
 
     async def _stop(self, name: str, epoch: int, retries: int) -> None:
+        if problem := self._why_unmanageable(name):
+            raise ResourceError(problem)  # only its type can tell that it has stopped
         limit = asyncio.ensure_future(
             kill_without_storage(name, self.slots, epoch, self._state.clock)
         )

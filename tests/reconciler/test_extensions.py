@@ -2,6 +2,7 @@
 
 import ast
 import inspect
+import json
 import shutil
 import subprocess
 import sys
@@ -19,7 +20,9 @@ from reconciler.fences.all import AllDevices
 from reconciler.plugin import FenceError, HostError, MonitorType, Registry, ResourceType
 from reconciler.ports.power import WatchableDevice
 from reconciler.resources.floating_ip import FloatingIp
+from reconciler.spec_revisions import StoredObject, StoredSet
 from reconciler.vocabulary import vocabulary_id
+from specs.document import API_VERSION
 from specs.errors import SpecErrors
 from specs.loading.load import Source, load
 
@@ -222,8 +225,58 @@ def test_an_agent_names_a_package_that_was_removed(install: Install, tmp_path: P
     assert load([SPECS], AgentTypes(install(BOTH), saved)).resources["primary"]
     shutil.rmtree(tmp_path / "added-1.0.dist-info")
     for _ in range(2):
-        with pytest.raises(SpecErrors, match=r"'marker-file' of added 1\.0 .* no longer installed"):
-            load([SPECS], AgentTypes(Registry.discover(), saved))
+        spec = load([SPECS], AgentTypes(Registry.discover(), saved)).resources["primary"].spec
+        assert "'marker-file' of added 1.0" in spec.why_type_is_unusable
+        assert "no longer installed" in spec.why_type_is_unusable
+        assert spec.one_writer
+        assert not isinstance(spec, ResourceType)
+
+
+def stored(*texts: str) -> StoredSet:
+    return StoredSet(1, {str(n): StoredObject(text, "test", "") for n, text in enumerate(texts)})
+
+
+REJECTS = """
+class Strict(MarkerFile):
+    @field_validator("text")
+    @classmethod
+    def _never(cls, text): raise ERROR("text is no longer allowed")
+"""
+
+
+@pytest.mark.parametrize("error", ["ValueError", "KeyError"])
+def test_a_starting_agent_sets_aside_only_the_extension_that_rejects_the_specs(
+    install: Install, tmp_path: Path, error: str
+) -> None:
+    code = EXAMPLE + "from reconciler.plugin import field_validator\n" + REJECTS
+    registry = install(BOTH.replace("MarkerFile", "Strict"), code.replace("ERROR", error))
+    shop, path = stored(SPECS.text.decode()), tmp_path / "extensions.json"
+    types = AgentTypes(registry, path)
+    for _ in range(2):
+        found = types.load(shop)
+        assert "it rejects the specs" in found.resources["primary"].spec.why_type_is_unusable
+        assert all(isinstance(one.spec, MonitorType) for one in found.monitors.values())
+    running = AgentTypes(registry, path)
+    running.load(stored())
+    with pytest.raises((SpecErrors, ValueError), match="no longer allowed"):
+        running.load(shop)  # it keeps the revision that it has
+    with pytest.raises(SpecErrors):
+        AgentTypes(registry, path).load(stored("kind: Nonsense"))
+
+
+@pytest.mark.parametrize("level", [LEVEL, {"type": "all", "devices": [LEVEL, LEVEL]}])
+def test_without_a_fence_type_only_its_level_fails(
+    install: Install, tmp_path: Path, level: dict
+) -> None:
+    registry = install(PDU, "import absent")
+    spec = {"addresses": {"private": "10.77.1.11"}, "fencing": {"levels": [level]}}
+    server = {"apiVersion": API_VERSION, "kind": "Server", "metadata": {"name": "n1"}, "spec": spec}
+    found = AgentTypes(registry, tmp_path / "extensions.json").load(stored(json.dumps(server)))
+    (loaded,) = found.servers["n1"].spec.fencing.levels
+    power = RegisteredPower(registry, None)
+    assert (power.outlets(loaded), power.tells_whose(loaded)) == ("", False)
+    with pytest.raises(FenceError, match="fence type 'pdu'"):
+        power.device(loaded)
 
 
 def test_an_agent_loads_the_specs_without_a_monitor_type(install: Install, tmp_path: Path) -> None:

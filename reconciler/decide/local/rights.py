@@ -190,6 +190,8 @@ def why_no_reset(snapshot: Snapshot, group: str, local: LocalGroup) -> str:
         return pause_words(pause)
     if snapshot.ownerships[group].record.wanted is Wanted.OFFLINE:
         return "the group is not going to start on another server"
+    if local.lacks_type:
+        return "the group still runs, and only an extension is missing"
     if local.stuck_untried:
         return "the resources that cannot be stopped have never run"
     if resets_in_an_hour(snapshot, group, local.epoch) >= RESETS_AN_HOUR:

@@ -3,6 +3,7 @@
 import asyncio
 import random
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -11,6 +12,7 @@ from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.linux.local_state import FileLocalState
 from reconciler.binding import LeftoverDriver
 from reconciler.decide.actions import LocalWant, Want
+from reconciler.decide.local.rights import why_no_reset
 from reconciler.decide.records import Cause, Phase
 from reconciler.loops.agent_loops import AgentLoops, AgentPorts
 from reconciler.loops.group_runner import GroupRunner
@@ -138,3 +140,41 @@ async def test_an_epoch_that_cannot_be_given_up_durably_is_not_given_up(
     await until(lambda: state.dropped == {"web": 1} and runner.phase is Phase.OFFLINE)
     assert runner.slots == {}
     task.cancel()
+
+
+class Unusable(Plain):
+    @property
+    def why_type_is_unusable(self) -> str:
+        return "resource type 'added' cannot be used"
+
+
+@pytest.mark.parametrize("asked", [Want.RELEASE, Want.STOP])
+async def test_a_running_resource_without_its_type_is_left_alone(asked: Want) -> None:
+    state = agent({})
+    scene = Scene().resource("address").resource("added", dependsOn=["address"])
+    specs = scene.snapshot().specs
+    added = specs.resources["added"].model_copy(update={"spec": Unusable(group="web")})
+    state.specs = replace(specs, resources={**specs.resources, "added": added})
+    drivers = {"address": GatedDriver(), "added": GatedDriver()}
+    for driver in drivers.values():
+        driver.is_active = True
+    runner = GroupRunner("web", state, lambda r: drivers[r.metadata.name], specs.resources, 1)
+    task = asyncio.create_task(runner.run())
+    try:
+        runner.want(LocalWant(Want.RUN, 1, Cause("adopted")))
+        await until(lambda: state.local_groups["web"].paused)
+        await until(lambda: runner.slots["added"].state is ResourceState.ACTIVE)
+        assert "added is not managed" in runner.status().reasons[0]
+        assert not runner.is_settled  # so no monitor recovers it
+        runner.want(LocalWant(asked, 1, Cause("moved")))
+        await until(lambda: bool(runner.stuck))
+    finally:
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+    local = state.local_groups["web"]
+    assert local.lacks_type
+    assert local.phase is not Phase.OFFLINE
+    assert all(driver.is_active for driver in drivers.values())
+    assert not state.dropped
+    assert why_no_reset(Scene().own("n1").snapshot(), "web", local)
+    assert not why_no_reset(Scene().own("n2").snapshot(), "web", local)

@@ -3,7 +3,6 @@
 import json
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -19,7 +18,6 @@ EXAMPLE = SOURCE / "examples/extension"
 MARKER = "/run/clusterctl/primary.marker"
 MODULE = f"{DIRECTORY}/clusterctl_marker/__init__.py"
 WAIT_S = 120.0
-PAST_THE_DEAD_MAN_S = 30.0
 OTHER = """
 apiVersion: API
 kind: Group
@@ -105,28 +103,45 @@ def test_the_example_is_installed_and_fails_over(lab: LabUnderTest) -> None:
 
     # The package breaks under the running resource. The agent reports it and stops nothing.
     lab.output("n1", "sh", "-c", f"echo import absent >/tmp/bad; mount --bind /tmp/bad {MODULE}")
-    restart_agent(lab, "n1", "specs_refused")
-    assert "No module named 'absent'" in events(lab, "n1", "extension_failed")[-1]
-    assert "No module named 'absent'" in events(lab, "n1", "specs_refused")[-1]
-    assert [has_marker(lab, name) for name in ("n1", "n2", "n3")] == [True, False, False]
-
-    def is_reported() -> bool:
-        shown = lab.output("n2", "clusterctl", "status")
-        return "of clusterctl-marker 1.0 cannot be used" in shown and "reconciler --check" in shown
-
-    eventually(is_reported, "status names the package and the next step", WAIT_S)
-    time.sleep(PAST_THE_DEAD_MAN_S)
-    assert (other_pid(lab), has_marker(lab, "n1")) == (pid, True)
-
-    # After the repair, the agent adopts both groups.
-    lab.output("n1", "umount", MODULE)
     restart_agent(lab, "n1", "session_created")
-    eventually(lambda: not is_reported(), "the alarm ends", WAIT_S)
-    eventually(is_healthy, "the monitor probes again", WAIT_S)
+    assert "No module named 'absent'" in events(lab, "n1", "extension_failed")[-1]
+
+    def is_reported(text: str = "") -> bool:
+        shown = " ".join(lab.run("n2", "clusterctl", "status")[1].split())
+        return "of clusterctl-marker 1.0 cannot be used" in shown and text in shown
+
+    eventually(lambda: is_reported("primary is not managed"), "status names the package", WAIT_S)
     assert other_pid(lab) == pid
 
-    lab.output("n1", "mount", "--bind", "/tmp/bad", MODULE)
-    restart_agent(lab, "n1", "specs_refused")
-    lab.lab("power", "n1", "off")
-    eventually(lambda: has_marker(lab, "n2") or has_marker(lab, "n3"), "failover", WAIT_S)
-    assert has_marker(lab, "n2") != has_marker(lab, "n3")
+    # The unrelated group is still supervised.
+    lab.output("n1", "kill", pid)
+    eventually(lambda: other_pid(lab) not in ("", pid), "the other group is restarted", WAIT_S)
+    pid = other_pid(lab)
+
+    # A move waits for the repair, and resets no server.
+    lab.run("n2", "clusterctl", "move", "shop", "--to", "n2", "--timeout", "1s")
+    eventually(lambda: is_reported("cannot stop the group"), "the move is blocked", WAIT_S)
+    assert [has_marker(lab, name) for name in ("n1", "n2", "n3")] == [True, False, False]
+    lab.output("n1", "umount", MODULE)
+    restart_agent(lab, "n1", "session_created")
+    eventually(lambda: has_marker(lab, "n2"), "the move ends", WAIT_S)
+    eventually(lambda: not is_reported(), "the alarm ends", WAIT_S)
+    eventually(is_healthy, "the monitor probes again", WAIT_S)
+    assert (other_pid(lab), has_marker(lab, "n1")) == (pid, False)
+
+    # Without a move, the repaired agent adopts the resource as it is.
+    break_package = f"echo import absent >/tmp/bad; mount --bind /tmp/bad {MODULE}"
+    lab.output("n2", "sh", "-c", break_package)
+    restart_agent(lab, "n2", "session_created")
+    lab.output("n2", "umount", MODULE)
+    restart_agent(lab, "n2", "session_created")
+    eventually(is_healthy, "the monitor probes again", WAIT_S)
+    assert not events(lab, "n2", "resource_stopped")
+
+    # The failover avoids a server that lacks the type.
+    lab.output("n1", "sh", "-c", break_package)
+    restart_agent(lab, "n1", "session_created")
+    eventually(is_reported, "n1 reports that it cannot run the group", WAIT_S)
+    lab.lab("power", "n2", "off")
+    eventually(lambda: has_marker(lab, "n3"), "failover", WAIT_S)
+    assert (other_pid(lab), has_marker(lab, "n1")) == (pid, False)
