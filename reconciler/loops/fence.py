@@ -260,6 +260,7 @@ class FenceLoop:
             confirmed_at=confirmed_at,
             answered=dict(probe.answered),
             member_answers=member_answers,
+            ended_boots=intent.covers if report.boot_id is not None else (),
         )
         return outcome, detail, report.guid
 

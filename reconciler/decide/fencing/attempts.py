@@ -105,6 +105,9 @@ def is_tried(snapshot: Snapshot, victim: str, since: int) -> bool:
         # The record of an earlier fence is written again while its server is switched on.
         no_attempt = slot is None or slot.mod_revision <= since
         is_earlier = no_attempt and fence.record.power_on_tries > 0
+        # After a poison pill, the next boot may already have a session when the result is stored.
+        if slot is not None and slot.record.closed and slot.mod_revision == fence.mod_revision:
+            return True
         return fence_is_current(snapshot, victim) and not is_earlier
     if slot is not None and slot.record.victim == victim and slot_open(snapshot):
         return False  # one is under way, and may still work

@@ -345,13 +345,15 @@ def judge_power_off(
     confirmed_at: float,
     answered: dict[str, str],
     member_answers: bool,
+    ended_boots: tuple[str, ...] = (),
 ) -> tuple[FenceOutcome, str]:
     """Check a fence device's report against other evidence, and return (outcome, message).
 
     `expected_guid` is the configured or discovered GUID that the device must report. `identified`
     means that the device certainly belongs to the victim. `answered` maps each address of the
     victim's groups that still responds to its MAC address. `member_answers` means that the victim's
-    etcd member responded after the power-off.
+    etcd member responded after the power-off. `ended_boots` is set for a device that resets the
+    server instead of cutting its power; heartbeats of any later boot do not contradict that.
     """
     if not after_off:
         return FenceOutcome.FAILED, "the device still reports power on after the power-off command"
@@ -362,7 +364,8 @@ def judge_power_off(
     if peer is None or not peers.pulse_alive:
         text = f"{REPORTS_OFF}, but this server cannot check the heartbeats of {victim}"
         return FenceOutcome.FAILED, text
-    if peer.heard_at is not None and peer.heard_at > confirmed_at:
+    has_rebooted = bool(ended_boots) and peer.boot_id not in (None, *ended_boots)
+    if peer.heard_at is not None and peer.heard_at > confirmed_at and not has_rebooted:
         text = f"{REPORTS_OFF}, but {victim} still sends heartbeats"
         return FenceOutcome.CONTRADICTED, text
     if answered:
@@ -372,7 +375,7 @@ def judge_power_off(
     if member_answers:
         text = f"{REPORTS_OFF}, but the etcd member on {victim} still answers"
         return FenceOutcome.CONTRADICTED, text
-    if not peer.silent:
+    if not peer.silent and not has_rebooted:
         text = f"{REPORTS_OFF}, but the heartbeats of {victim} have not timed out on every path"
         return FenceOutcome.CONTRADICTED, text
     if not before_on and not identified:

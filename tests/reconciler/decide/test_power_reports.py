@@ -1,14 +1,16 @@
 """What a fence device says, and whether its command may leave: judged by what else is known."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from reconciler.decide.actions import AskMembers
+from reconciler.decide.fencing.attempts import is_tried
 from reconciler.decide.fencing.execution import ask_member_for_s, judge_power_off, not_wanted
 from reconciler.decide.hearing import PathView, PeersView, PeerView
-from reconciler.decide.records import FenceOutcome, FenceReason, OperationKind
-from reconciler.decide.snapshot import LocalProbe, StoreMember
+from reconciler.decide.records import FenceOutcome, FenceReason, FenceRecord, OperationKind
+from reconciler.decide.snapshot import LocalProbe, Stored, StoreMember
 from tests.support.decide.build import KEYS, Scene, boot
 
 CONFIRMED_AT = 500.0
@@ -135,3 +137,37 @@ def test_an_answer_from_before_the_suspicion_is_asked_for_again(age_s: float, as
     scene = Scene().own("n3").suspect("n3", missed=3)
     scene.members = tuple(StoreMember(name, scene.now - age_s) for name in ("n1", "n2", "n3"))
     assert (AskMembers() in scene.decide().effects) is asks
+
+
+@pytest.mark.parametrize(
+    ("ended_boots", "heard_boot", "outcome"),
+    [
+        (("old",), "new", FenceOutcome.CONFIRMED_OFF),
+        (("old",), "old", FenceOutcome.CONTRADICTED),
+        (("old", "older"), "older", FenceOutcome.CONTRADICTED),
+        (("old",), None, FenceOutcome.CONTRADICTED),
+        ((), "new", FenceOutcome.CONTRADICTED),
+    ],
+)
+def test_only_a_poison_pill_is_not_contradicted_by_the_next_boot(
+    ended_boots: tuple[str, ...], heard_boot: str | None, outcome: FenceOutcome
+) -> None:
+    peer = PeerView("n3", {}, CONFIRMED_AT + 0.01, False, False, boot_id=heard_boot)
+    peers = PeersView(taken_at=CONFIRMED_AT, peers={"n3": peer}, pulse_alive=True)
+    assert judge(peers=peers, ended_boots=ended_boots)[0] is outcome
+
+
+@pytest.mark.parametrize(
+    ("since", "fence_at", "tried"), [(5, 9, True), (9, 9, False), (5, 12, False)]
+)
+def test_a_request_does_not_fence_the_boot_that_followed_its_poison_pill(
+    since: int, fence_at: int, tried: bool
+) -> None:
+    snapshot = Scene().slot("n3").snapshot()
+    closed = snapshot.fence_slot.record.model_copy(update={"closed": True, "covers": ("old",)})
+    record = FenceRecord(
+        server="n3", covers=("old",), outcome=FenceOutcome.CONFIRMED_OFF, executor="n1"
+    )
+    fences = {"n3": Stored(record, fence_at, 0.0)}
+    snapshot = replace(snapshot, fence_slot=Stored(closed, 9, 0.0), fences=fences)
+    assert is_tried(snapshot, "n3", since) is tried

@@ -121,14 +121,8 @@ def test_a_poison_pill_is_a_proof(lab: LabUnderTest) -> None:
     pair.change(lab, "server/n1", watchdog=watchdog, fencing=fencing)
     clusterctl("drain", "n1")
     drill = [sys.executable, "-m", "clusterctl.app", "fence", "drill", "n1", "--yes-i-mean", "n1"]
-    fences = pair.count(lab, "fence_executed")
-    # A lab server boots within the pill's wait, and its new heartbeats would contradict the pill.
-    slow_boot = lab.plan.node_directory("n1") / "clusterctl/disabled/agent"
-    slow_boot.parent.mkdir(exist_ok=True)
-    slow_boot.touch()
     with subprocess.Popen([*drill, "--level", "1"]) as process:
-        eventually(lambda: pair.count(lab, "fence_executed") > fences, "the pill's wait", WAIT_S)
-        slow_boot.unlink()
+        eventually(lambda: not pair.is_on(lab, "n1") or process.poll() is not None, "off", WAIT_S)
         lab.lab("power", "n1", "on")  # the lab's watchdog cuts the power, where a real one resets
         assert process.wait(2 * WAIT_S) == 0
     clusterctl("undrain", "n1")
