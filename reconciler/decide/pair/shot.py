@@ -20,14 +20,21 @@ def shoot(view: View, memory: Memory) -> Step | None:
     orders = view.orders
     if orders is None or not is_peer_lost(view) or view.attempts.running:
         return None
-    if view.peers.condemned:
-        return None  # a poison pill is about to reset this server, so nobody would be left
+    if is_about_to_reset(view):
+        return None  # nobody would be left
     if obstacle(view, memory) is not None or view.now < retry_at(view, orders):
         return None
     if not _member_is_silent(view) or not (is_off(view) or _is_due(view)):
         return None
     level = orders.levels[view.attempts.failed % len(orders.levels)]
     return Shoot(level, 0.0 if is_off(view) else orders.fence_delay_s * rank(view, memory, orders))
+
+
+def is_about_to_reset(view: View) -> bool:
+    """Return whether this server has found a poison pill, or lost its mailbox with its peer."""
+    read_at = view.peers.mailbox_read_at
+    is_unread = read_at is not None and read_at < silent_since(view) + view.timing.silence
+    return view.peers.condemned or is_unread
 
 
 def is_peer_lost(view: View) -> bool:
