@@ -220,10 +220,9 @@ def _keep_in_doubt(snapshot: Snapshot) -> dict[str, LocalWant]:
 
     The groups still stop if this server is isolated, or if the cluster has moved to another store.
     """
-    left_alone = {Phase.OFFLINE}
+    left_alone = {Phase.OFFLINE, Phase.STOPPING}  # a stop at another epoch would start over
     if snapshot.pair_standing.fork:
         cause = Cause(FORKED)
-        left_alone.add(Phase.STOPPING)  # a stop at another epoch would start over without end
     elif is_replaced(snapshot):
         cause = Cause(RESTORED)
     elif is_isolated(snapshot):
