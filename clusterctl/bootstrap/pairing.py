@@ -292,8 +292,13 @@ class PairSetup:
             self._specs = head.revision, await asyncio.to_thread(load_stored, stored, installed())
         if why_no_spare(self._specs[1], found.records, found.voters) is not None:
             return False
-        latest = await self._store.get(self._keys.spare)  # a join may have begun meanwhile
-        if latest is None or latest.mod_revision != found.revisions[self._keys.spare]:
-            return False
-        # Or a server has left. A single member has no quorum beside a spare that never starts.
-        return await self._admin.members() == found.members
+        # A join or a leave may have begun meanwhile, and a single member has no quorum beside a
+        # spare that never starts. A leave removes the member only after the server's session has
+        # ended and its spec is deleted, so both are checked last.
+        latest, key = await self._change.read(), self._keys.spare
+        return (
+            latest is not None
+            and (latest.revisions[key], latest.members) == (found.revisions[key], found.members)
+            and why_no_spare(self._specs[1], latest.records, latest.voters) is None
+            and await repository.head() == head
+        )

@@ -10,7 +10,7 @@ import pytest
 
 from clusterctl.bootstrap.pairing import ABANDONED_S
 from reconciler.decide.records import StoreLife
-from reconciler.ports.store import Put, StoreError, Transaction
+from reconciler.ports.store import Delete, Put, StoreError, Transaction
 from reconciler.repository import SpecRepository
 from tests.clusterctl.bootstrap.pair_setup import Crash, Pair, member
 from tests.support.lab.bootstrap_enrolment_setup import KEYS
@@ -190,6 +190,19 @@ async def test_no_spare_is_added_after_a_server_has_just_left(
         return await head(repository)
 
     monkeypatch.setattr(SpecRepository, "head", leaves_meanwhile)
+    assert (await pair.settle()).admin.spares_added == 0
+
+
+async def test_no_spare_is_added_while_a_server_begins_to_leave(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    pair, head = await Pair().install(), SpecRepository.head
+
+    async def session_ends(repository: SpecRepository) -> object:
+        await pair.store.commit(Transaction((), (Delete(KEYS.session("n2")),)))
+        return await head(repository)
+
+    monkeypatch.setattr(SpecRepository, "head", session_ends)
     assert (await pair.settle()).admin.spares_added == 0
 
 

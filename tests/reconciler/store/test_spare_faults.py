@@ -134,6 +134,16 @@ def test_a_slow_start_is_not_a_failed_start(pair: Pair) -> None:
     assert marker.exists()
 
 
+def test_a_server_with_a_read_only_state_directory_is_not_able_to_take(pair: Pair) -> None:
+    state = pair.n1.paths.state
+    subprocess.run(["mount", "--bind", "-o", "ro", state, state], check=True, timeout=60)
+    try:
+        assert pair.state(pair.n1).problem == f"{state} is read-only"
+    finally:
+        subprocess.run(["umount", "--lazy", state], check=True, timeout=60)
+    pair.wait_until_able(pair.n1)
+
+
 def test_a_full_disk_is_reported_and_the_spare_starts_once_there_is_room(pair: Pair) -> None:
     n1, folder = pair.n1, pair.n1.paths.own("")
     n1.launcher.kill()
