@@ -20,7 +20,9 @@ from typing import Any
 
 from clusterctl.bootstrap import certificates, upkeep
 from clusterctl.bootstrap.admission import Enrolment
+from clusterctl.bootstrap.etcd_member import LOOPBACK, client_url
 from clusterctl.bootstrap.first_server import open_admin, open_store
+from clusterctl.bootstrap.pair_history import HolderBackup
 from clusterctl.bootstrap.pairing import PairSetup
 from clusterctl.bootstrap.store_lead import StoreLead
 from clusterctl.host.facts import read_facts
@@ -110,6 +112,7 @@ async def _listen(
     facts = read_facts(layout.cluster_facts)
     config = load_config(layout.agent_config)
     store = open_store(layout, facts.cluster, config.endpoints)
+    own = open_store(layout, facts.cluster, (client_url(LOOPBACK, facts),))
     admin: EtcdAdmin = open_admin(layout, config.endpoints)
     trusted = layout.certificate("ca").read_bytes()
     enrolment = Enrolment(
@@ -131,12 +134,14 @@ async def _listen(
             enrolment.promote_learners(),
             StoreLead(store, Keys(facts.cluster)).run(),
             PairSetup(store, admin, Keys(facts.cluster), facts.peer_port).run(),
+            HolderBackup(own, Keys(facts.cluster), layout, config.server).run(),
             enrolment.replaced.wait(),
             _until_files_change(layout, opened, lambda: service.is_busy),
         )
     finally:
         server.close()
         await store.close()
+        await own.close()
         await admin.close()
 
 

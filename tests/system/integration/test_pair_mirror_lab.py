@@ -112,6 +112,8 @@ def test_two_false_confirmations(lab: LabUnderTest) -> None:
     for name in SERVERS:
         pair.wait_mounted(lab, name)
         row(lab, name, f"only-{name}")
+    folders = [pair.state_of(lab, name) / "pair-backups" for name in SERVERS]
+    eventually(lambda: all((one / "holder.backup").exists() for one in folders), "backups", WAIT_S)
 
     lab.lab("heal")
     wait_until_stopped(lab)
@@ -120,6 +122,7 @@ def test_two_false_confirmations(lab: LabUnderTest) -> None:
 
     keep(lab, "n1", give_up="n2")  # n2 has the newer epoch
     assert rows(lab, "n2") & {"only-n1", "only-n2"} == {"only-n1"}
+    assert [len(list(one.glob("before-fork-*.backup"))) for one in folders] == [1, 1]
 
 
 def stop_etcd(lab: LabUnderTest, server: str) -> None:
