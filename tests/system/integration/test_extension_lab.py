@@ -70,7 +70,7 @@ def has_marker(lab: LabUnderTest, server: str) -> bool:
 
 
 def other_pid(lab: LabUnderTest) -> str:
-    return lab.run("n1", "pgrep", "-fx", "/bin/sleep 86399")[1]
+    return lab.run("n1", "pgrep", "-fx", "/bin/sleep 86399")[1].strip()
 
 
 def test_the_example_is_installed_and_fails_over(lab: LabUnderTest) -> None:
