@@ -202,13 +202,20 @@ def _wait_for_systemd(lab: plan.Plan, nodes: Sequence[plan.Node]) -> None:
     for node in nodes:
         # it does not answer before its D-Bus socket is there
         while True:
-            asked = run_on(lab, node, ["systemctl", "is-system-running", "--wait"])
-            if asked.stdout.strip() in ("running", "degraded"):
+            asked = run_on(lab, node, ["systemctl", "is-system-running"])
+            if asked.stdout.strip() in ("running", "degraded") or _awaits_only_quorum(lab, node):
                 break
             if time.monotonic() > deadline:
                 state = asked.stdout.strip() or asked.stderr.strip()
                 raise plan.LabError(f"{node.name} does not boot: {state}")
-            time.sleep(0.02)
+            time.sleep(0.2)
+
+
+def _awaits_only_quorum(lab: plan.Plan, node: plan.Node) -> bool:
+    """Return whether only the store member is still starting. It needs other servers to finish."""
+    listed = run_on(lab, node, ["systemctl", "list-jobs", "--no-legend", "--plain"]).stdout
+    jobs = [line.split() for line in listed.splitlines()]
+    return [job[1] for job in jobs if job[-1:] == ["running"]] == ["clusterctl-etcd.service"]
 
 
 def ask_daemon(lab: plan.Plan, question: Mapping[str, Any]) -> dict[str, Any]:
