@@ -9,9 +9,9 @@ from dataclasses import dataclass, replace
 from typing import assert_never
 
 from reconciler.decide.actions import Reason, Write
-from reconciler.decide.pair import shot
+from reconciler.decide.pair import history, shot
 from reconciler.decide.pair.condition import condition
-from reconciler.decide.pair.files import Condition, Holder, Orders, Report, report_until
+from reconciler.decide.pair.files import Condition, Holder, Orders, Report, Tickets, report_until
 from reconciler.decide.pair.from_store import orders_of, record_writes, records_of, specs_in
 from reconciler.decide.pair.protocol import PairDecision, decide_pair
 from reconciler.decide.pair.steps import (
@@ -42,6 +42,7 @@ POLL_INTERVAL_S = 0.25
 WRITE_TIMEOUT_S = 1.0
 WRITE_BACKOFF_S = 0.05
 STEP_BACKOFF_S = 0.5
+SAVE_BACKOFF_S = 10.0
 TICKET_LENGTH = 12
 
 
@@ -66,6 +67,8 @@ class PairLoop:
         self._memory = memory if memory and memory.boot_id == state.boot_id else None
         self._holder, self._fork = self._files.holder(), self._files.fork()
         self._is_holder_flushed, self._is_fork_saved = False, True
+        self._tickets = self._saved_tickets = (self._files.tickets() or Tickets()).vouched
+        self._saving: asyncio.Task[None] | None = None
         self._took_at = NEVER
         self._orders: Orders | None = None
         self._records: Records | None = None
@@ -90,6 +93,7 @@ class PairLoop:
                 view = self._probes.with_hearing(self._view())
                 decision = decide_pair(view)
                 self._tell(view, decision)
+                self._note_tickets(view)
                 step = decision.step or self._flush_step()
                 if step is not None and await self._try(decision, step):
                     continue
@@ -104,8 +108,21 @@ class PairLoop:
         finally:
             self._probes.close()
             self._fence.close()
-            if self._writing is not None:
-                self._writing.cancel()
+            for task in filter(None, (self._writing, self._saving)):
+                task.cancel()
+
+    def _note_tickets(self, view: View) -> None:
+        """Save the tickets beside the loop. They only reveal forks, so no step waits for them."""
+        self._tickets = history.vouched_tickets(view)
+        if self._tickets != self._saved_tickets and (self._saving is None or self._saving.done()):
+            self._saving = asyncio.create_task(self._save_tickets(self._tickets))
+
+    async def _save_tickets(self, tickets: tuple[str, ...]) -> None:
+        try:
+            await self._files.save_tickets(Tickets(vouched=tickets))
+            self._saved_tickets = tickets
+        except OSError:  # the check of the system disk reports this
+            await self._state.clock.sleep(SAVE_BACKOFF_S)
 
     @property
     def _may_get_file_back(self) -> bool:
@@ -174,6 +191,7 @@ class PairLoop:
             took_at=self._took_at,
             rehearses=self._probes.rehearses,
             was_unpaired=self._was_unpaired,
+            tickets=self._tickets,
         )
 
     # -- telling others -------------------------------------------------------------------------

@@ -3,14 +3,14 @@
 from collections.abc import Sequence
 from typing import Protocol
 
-from reconciler.decide.pair.files import Fork, Holder, Memory, Orders, Report, Request
+from reconciler.decide.pair.files import Fork, Holder, Memory, Orders, Report, Request, Tickets
 from reconciler.decide.pair.view import Histories, Member, SpareState
 
 
 class PairFiles(Protocol):
     """The files of `decide.pair.files`. Writes are atomic, and raise `OSError`.
 
-    Saving None removes a file. Holder and fork files are durable; the others end with the boot.
+    Saving None removes a file. Holder, fork and tickets are durable; the others end with the boot.
     """
 
     def memory(self) -> Memory | None: ...
@@ -30,6 +30,10 @@ class PairFiles(Protocol):
     def fork(self) -> Fork | None: ...
 
     async def save_fork(self, fork: Fork | None) -> None: ...
+
+    def tickets(self) -> Tickets | None: ...
+
+    async def save_tickets(self, tickets: Tickets) -> None: ...
 
     def request(self) -> Request | None: ...
 

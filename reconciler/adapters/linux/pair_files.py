@@ -6,7 +6,7 @@ from typing import TypeVar
 
 from pydantic import ValidationError
 
-from reconciler.decide.pair.files import Fork, Holder, Memory, Orders, Report, Request
+from reconciler.decide.pair.files import Fork, Holder, Memory, Orders, Report, Request, Tickets
 from reconciler.decide.records import Record
 from reconciler.files import replace_file, sync_directory
 
@@ -19,6 +19,7 @@ class LinuxPairFiles:
     def __init__(self, state_directory: Path, run_directory: Path) -> None:
         self.holder_path = state_directory / "pair" / "holder.json"
         self._fork = state_directory / "pair" / "fork.json"
+        self._tickets = state_directory / "pair" / "tickets.json"
         self._run = run_directory / "pair"
 
     def memory(self) -> Memory | None:
@@ -45,6 +46,12 @@ class LinuxPairFiles:
 
     async def save_fork(self, fork: Fork | None) -> None:
         await asyncio.to_thread(_write, self._fork, fork, durable=True)
+
+    def tickets(self) -> Tickets | None:
+        return _read(self._tickets, Tickets)
+
+    async def save_tickets(self, tickets: Tickets) -> None:
+        await asyncio.to_thread(_write, self._tickets, tickets, durable=True)
 
     def request(self) -> Request | None:
         return _read(self._run / "request.json", Request)

@@ -60,6 +60,12 @@ class Fork(Record):
     evidence: str
 
 
+class Tickets(Record):
+    """This server's last tickets that the peer has vouched for, oldest first; kept across boots."""
+
+    vouched: tuple[str, ...] = ()
+
+
 class Orders(Record):
     """What this server needs to fence its peer without the store, copied from the store.
 

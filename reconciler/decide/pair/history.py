@@ -10,6 +10,7 @@ from reconciler.decide.pair.steps import SaveFork, SaveMemory, Step
 from reconciler.decide.pair.view import Histories, View
 
 SINCE_BOOT = "boot"
+KEPT_TICKETS = 256
 
 
 def _occasion(view: View) -> str:
@@ -45,6 +46,14 @@ def note_comparison(view: View, memory: Memory) -> Step | None:
     return SaveMemory(memory.model_copy(update={"compared": _occasion(view)}))
 
 
+def vouched_tickets(view: View) -> tuple[str, ...]:
+    """Return `view.tickets`, with the present ticket once the peer says that it vouches for it."""
+    word, ticket = view.word, view.memory.ticket if view.memory else ""
+    if word is None or word.holds or not ticket or word.vouched != ticket or ticket in view.tickets:
+        return view.tickets
+    return (*view.tickets, ticket)[-KEPT_TICKETS:]
+
+
 def notice_fork(view: View, memory: Memory) -> Step | None:
     if view.fork is not None or not (found := evidence(view, memory)):
         return None
@@ -58,6 +67,9 @@ def evidence(view: View, memory: Memory) -> str:
     own = view.records.own if view.records else None
     if holder is not None and word is not None and word.holds:
         return f"both {view.me} and {peer} have taken the spare vote"
+    # The member that is ahead may never serve a read then, so the two cannot be compared.
+    if word is not None and word.holds and word.ended in view.tickets[:-1]:
+        return f"{peer} uses the spare vote with an older state, as after a revert to a snapshot"
     if view.findings.histories is Histories.DIFFERENT:
         return f"the store members of {view.me} and {peer} have different data at the same revision"
     is_missing = view.records is not None and (

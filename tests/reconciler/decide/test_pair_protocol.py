@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from reconciler.decide.hearing import PeersView, PeerView
-from reconciler.decide.pair import shot
+from reconciler.decide.pair import history, shot
 from reconciler.decide.pair.condition import condition
 from reconciler.decide.pair.files import Condition, Fork, Holder, Memory, Orders
 from reconciler.decide.pair.protocol import decide_pair
@@ -178,6 +178,22 @@ def test_the_spare_ends_before_the_holder_retires() -> None:
 )
 def test_a_holder_that_cannot_retire_wakes_its_spare(changes: dict[str, Any]) -> None:
     assert step(holding(asleep=True, spare=SpareState(), **changes)) == Wake()
+
+
+@pytest.mark.parametrize(("ended", "is_fork"), [("t0", True), ("t1", False), ("t9", False)])
+def test_a_holder_that_ended_a_superseded_ticket_is_a_fork(ended: str, is_fork: bool) -> None:
+    view = calm(peers=heard(holds="h", ended=ended), tickets=("t0", "t1"))
+    assert isinstance(step(view), SaveFork) is is_fork
+
+
+@pytest.mark.parametrize(
+    ("word", "tickets"),
+    [({}, ("t0", "t1")), ({"vouched": "t0"}, ("t0",)), ({"holds": "h", "ended": "t0"}, ("t0",))],
+)
+def test_a_ticket_supersedes_others_once_the_peer_is_heard_vouching(
+    word: dict[str, str], tickets: tuple[str, ...]
+) -> None:
+    assert history.vouched_tickets(calm(peers=heard(**word), tickets=("t0",))) == tickets
 
 
 def test_two_holders_are_a_fork() -> None:

@@ -4,7 +4,7 @@ import errno
 from collections.abc import Sequence
 from typing import Any
 
-from reconciler.decide.pair.files import Fork, Holder, Memory, Orders, Report, Request
+from reconciler.decide.pair.files import Fork, Holder, Memory, Orders, Report, Request, Tickets
 from reconciler.decide.pair.view import Histories, Member, SpareState
 from reconciler.loops.fence import FenceLoop
 from reconciler.loops.pair import PairLoop, PairPorts
@@ -79,6 +79,14 @@ class SimPairFiles(_Port):
 
     async def save_fork(self, fork: Fork | None) -> None:
         await self._save_durably("fork", fork)
+
+    def tickets(self) -> Tickets | None:
+        return self._host.disk.get("tickets")
+
+    async def save_tickets(self, tickets: Tickets) -> None:
+        if self._host.disk.get("full", False):
+            raise OSError(errno.ENOSPC, "No space left on device")
+        self._host.disk["tickets"] = tickets
 
     def request(self) -> Request | None:
         return self._run.get("request")
