@@ -102,8 +102,20 @@ async def _serve(layout: Layout) -> None:
         held = certificates.held_authorities(layout)
         if held and layout.certificate("admin").exists():
             await _listen(layout, held, opened, joining)
+        elif layout.certificate("admin").exists():  # enough to take a pair's spare vote
+            changed = _until_files_change(layout, opened, lambda: False)
+            await _first_of(_back_up_as_holder(layout), changed)
         else:
             await _until_files_change(layout, opened, lambda: False)
+
+
+async def _back_up_as_holder(layout: Layout) -> None:
+    facts, server = read_facts(layout.cluster_facts), load_config(layout.agent_config).server
+    own = open_store(layout, facts.cluster, (client_url(LOOPBACK, facts),))
+    try:
+        await HolderBackup(own, Keys(facts.cluster), layout, server).run()
+    finally:
+        await own.close()
 
 
 async def _listen(
@@ -112,7 +124,6 @@ async def _listen(
     facts = read_facts(layout.cluster_facts)
     config = load_config(layout.agent_config)
     store = open_store(layout, facts.cluster, config.endpoints)
-    own = open_store(layout, facts.cluster, (client_url(LOOPBACK, facts),))
     admin: EtcdAdmin = open_admin(layout, config.endpoints)
     trusted = layout.certificate("ca").read_bytes()
     enrolment = Enrolment(
@@ -134,14 +145,13 @@ async def _listen(
             enrolment.promote_learners(),
             StoreLead(store, Keys(facts.cluster)).run(),
             PairSetup(store, admin, Keys(facts.cluster), facts.peer_port).run(),
-            HolderBackup(own, Keys(facts.cluster), layout, config.server).run(),
+            _back_up_as_holder(layout),
             enrolment.replaced.wait(),
             _until_files_change(layout, opened, lambda: service.is_busy),
         )
     finally:
         server.close()
         await store.close()
-        await own.close()
         await admin.close()
 
 

@@ -60,9 +60,9 @@ class Situation:
 
 def fork_of(found: Situation) -> Advice | None:
     """Describe a fork. Only its spare member keeps the servers from acting on a merged store."""
-    for name, vote in found.votes(found.record.member).items():
+    for vote in found.votes(found.record.member).values():
         if vote.fork:
-            return fork_advice(vote.fork, found.record.partner(name, found.record.store_id) or "")
+            return fork_advice(vote.fork)
     return None
 
 

@@ -79,6 +79,9 @@ def _take_by(snapshot: Snapshot, wiring: Wiring, history: History) -> Take | Adv
     is_armed = wiring.holder is None and spare_can_replace(snapshot, peer)
     if wiring.has_quorum:
         return Take(me, 0.0) if is_armed and records.peer_must_yield else None
+    if (own := records.own) is not None and own.record.armed and own.record.spare_problem:
+        text = f"{me} cannot start the spare member: {own.record.spare_problem}; start {peer}"
+        return Advice(text, "clusterctl doctor")
     if not is_armed:
         return not_current_advice(me, peer)
     orders = orders_of(snapshot, records)

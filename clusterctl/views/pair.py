@@ -8,6 +8,7 @@ from clusterctl.views.stored import StoredRecords
 from reconciler.decide.actions import Advice
 from reconciler.decide.fencing.drills import levels_proven
 from reconciler.decide.pair.shot import fork_advice
+from reconciler.decide.records.maintenance import CLUSTER, pause_name
 from reconciler.decide.records.pair import FEATURE, Vote
 from specs.rules.proof_rules import groups_without_proof
 from specs.spec_set import SpecSet
@@ -54,8 +55,7 @@ def protection(specs: SpecSet, records: StoredRecords) -> Protection | None:
     votes = {name: vote for name, vote in records.pair.items() if vote.member == spare.member}
     for name in spare.servers:
         if (vote := votes.get(name)) is not None and vote.fork:
-            peer = spare.partner(name, spare.store_id) or ""
-            return Protection(PairState.FORKED, fork_advice(vote.fork, peer))
+            return Protection(PairState.FORKED, fork_advice(vote.fork))
     # A server that is away is the reason why the other one has the vote.
     for name in sorted(spare.servers, key=lambda server: server in records.sessions):
         if (missing := _why_unarmed(name, votes.get(name), records)) is not None:
@@ -65,7 +65,12 @@ def protection(specs: SpecSet, records: StoredRecords) -> Protection | None:
         if not levels_proven(specs.servers.get(name), drill, identity):
             text = f"no fence device of {name} has passed a drill"
             first = f"fence drill {name}" if name in records.cordons else f"drain {name}"
+            peer = spare.partner(name, spare.store_id)
+            first = f"undrain {peer}" if peer in records.cordons else first
             return Protection(PairState.ARMED, Advice(text, f"clusterctl {first}"))
+    if pause_name(CLUSTER) in records.pauses:
+        text = "no server is fenced automatically in maintenance mode"
+        return Protection(PairState.ARMED, Advice(text, "clusterctl resume"))
     return Protection(PairState.PROTECTED)
 
 

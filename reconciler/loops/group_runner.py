@@ -69,7 +69,7 @@ class GroupRunner:
         self._asked: tuple[str | None, str] | None = None
         self._settled, self._settled_at = False, state.clock.now()
         self._freeze = GroupFreeze(group, state)
-        self._here = GroupSlots(group, state, make_driver, adopted or {})
+        self._here = GroupSlots(group, state, make_driver, adopted)
         self._start = GroupStart(state, self._here, self.permit)
         self._start.adopt(came_up or {})
         self._pause = GroupPause(self._here, self._freeze, self.permit)

@@ -26,10 +26,11 @@ class GroupSlots:
         group: str,
         state: AgentState,
         make_driver: MakeDriver,
-        adopted: Mapping[str, Resource],
+        adopted: Mapping[str, Resource] | None,
     ) -> None:
         self.group, self._state, self._make = group, state, make_driver
-        self.slots = {n: self._slot(resource) for n, resource in adopted.items()}
+        self.slots = {n: self._slot(resource) for n, resource in (adopted or {}).items()}
+        self._is_list_lost = adopted is not None and not adopted  # its file is damaged
         self._adopted = dict(self.slots)
         self.rested: dict[str, ResourceSlot] = {}
         self.unstopped: tuple[str, ...] = ()
@@ -39,13 +40,16 @@ class GroupSlots:
 
     def unmanageable(self) -> str:
         """Explain why a resource that an earlier agent started cannot be stopped; "" if none."""
-        return next(filter(None, map(self._why_unmanageable, self._adopted)), "")
+        specs = self._state.specs
+        names = specs.resources_of(self.group) if specs and self._is_list_lost else self._adopted
+        return next(filter(None, map(self._why_unmanageable, names)), "")
 
     def _why_unmanageable(self, name: str) -> str:
         specs = self._state.specs
         resource = specs.resources.get(name) if specs else None
         is_adopted = name in self._adopted and self.slots.get(name) is self._adopted[name]
-        if resource is None or not is_adopted or not resource.spec.why_type_is_unusable:
+        may_run = is_adopted or self._is_list_lost
+        if resource is None or not may_run or not resource.spec.why_type_is_unusable:
             return ""
         return (
             f"{name} is not managed, because the {resource.spec.why_type_is_unusable}; repair the "

@@ -115,6 +115,16 @@ class Paths:
                 self._slow_at[name] = now + path.settings.interval - _SLACK_S
             yield path
 
+    def mailbox_due_at(self) -> float | None:
+        """Return when the next read of a mailbox that the watchdog depends on is due; else None."""
+        disks = (path for path in self if isinstance(path, DiskPath))
+        due = (
+            (disk.mailbox.read_at or 0.0) + disk.settings.interval
+            for disk in disks
+            if disk.mailbox is not None and disk.mailbox.promised_s
+        )
+        return min(due, default=None)
+
     def mailboxes(self) -> Iterator[tuple[str, Mailbox]]:
         """Yield each disk's poison-pill mailbox, including those of disks that are being closed."""
         for name, path in (*self._leaving.items(), *self._open.items()):

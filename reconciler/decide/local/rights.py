@@ -148,7 +148,7 @@ def plan_local(snapshot: Snapshot, keys: Keys) -> LocalPlan:
         if want is None:
             continue
         wants[group] = want
-        if local is not None and local.stuck and want.want is not Want.RUN:
+        if local is not None and local.stuck and not _keeps_running(want, local):
             effects.extend(_reset_for(snapshot, group, local))
         release = _release(snapshot, keys, group, want, local)
         if release is not None:
@@ -165,6 +165,11 @@ def plan_local(snapshot: Snapshot, keys: Keys) -> LocalPlan:
         # Only a new boot can come back: the others rightly believe that this one is over.
         effects.append(ResetSelf("this server has been fenced"))
     return LocalPlan(wants, tuple(releases), tuple(effects))
+
+
+def _keeps_running(want: LocalWant, local: LocalGroup) -> bool:
+    """Return whether the group may go on running. A release waits for a missing extension."""
+    return want.want is Want.RUN or (want.want is Want.RELEASE and local.lacks_type)
 
 
 def _reset_for(snapshot: Snapshot, group: str, local: LocalGroup) -> tuple[ResetSelf, ...]:
@@ -190,8 +195,6 @@ def why_no_reset(snapshot: Snapshot, group: str, local: LocalGroup) -> str:
         return pause_words(pause)
     if snapshot.ownerships[group].record.wanted is Wanted.OFFLINE:
         return "the group is not going to start on another server"
-    if local.lacks_type:
-        return "the group still runs, and only an extension is missing"
     if local.stuck_untried:
         return "the resources that cannot be stopped have never run"
     if resets_in_an_hour(snapshot, group, local.epoch) >= RESETS_AN_HOUR:
@@ -293,17 +296,28 @@ def _do_owned(
         return LocalWant(Want.RELEASE, epoch, Cause.failed(local.failure))
     # A frozen group serves nobody, and is thawed before a graceful stop; wait until D at most.
     frozen = group in snapshot.peers.frozen
+    stop = _forced_stop(snapshot, group, record)
     if dropped or (record.releasing and not frozen):
+        if stop is not None and local is not None and local.lacks_type:
+            return stop  # its release has stopped nothing
         cause, to = record.because.or_else("released"), record.migrates_to
         return LocalWant(Want.RELEASE, epoch, cause, migrate_to=to)
+    return stop or LocalWant(
+        Want.RUN, epoch, record.because, record.stopped_resources, paused=paused
+    )
+
+
+def _forced_stop(snapshot: Snapshot, group: str, record: Ownership) -> LocalWant | None:
+    """Return the order to stop a group because this server is cut off; None if it may run."""
     is_held = record.on_store_loss != STOP and snapshot.now < snapshot.peers.stretched_until
     is_kept = is_held and not may_be_taken_alive(snapshot.specs, snapshot.me, group)
     if is_isolated(snapshot) and not is_kept:
-        return LocalWant(Want.STOP, epoch, Cause("this server is isolated from the cluster"))
+        return LocalWant(Want.STOP, record.epoch, Cause("this server is isolated from the cluster"))
+    frozen = group in snapshot.peers.frozen
     if record.on_store_loss == STOP and is_unproven(snapshot) and not frozen:
         lost = Cause("the store is unreachable, and the group must not run without it")
-        return LocalWant(Want.STOP, epoch, lost)
-    return LocalWant(Want.RUN, epoch, record.because, record.stopped_resources, paused=paused)
+        return LocalWant(Want.STOP, record.epoch, lost)
+    return None
 
 
 def _release(

@@ -54,6 +54,9 @@ def _without_peer(view: View, memory: Memory) -> tuple[Condition, Advice]:
         return Condition.FENCE_FAILED, Advice(text, f"clusterctl fence confirm {peer}")
     if (found := shot.obstacle(view, memory)) is not None and not attempts.running:
         return found
+    if shot.is_about_to_reset(view) and not attempts.running:
+        text = f"{view.me} does not fence {peer} while its own watchdog may be about to reset it"
+        return Condition.WAITING, Advice(text, "")
     return Condition.FENCING, Advice(f"{view.me} is fencing {peer}", "")
 
 

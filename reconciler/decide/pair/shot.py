@@ -12,6 +12,7 @@ from reconciler.decide.pair.steps import Shoot, Step
 from reconciler.decide.pair.view import NEVER, Member, View
 
 MEMBERS_FRESH_S = 1.0
+MAILBOX_LATE_S = 1.0
 FIRST_BACKOFF_S = 5.0
 MAX_BACKOFF_S = 60.0
 
@@ -31,10 +32,9 @@ def shoot(view: View, memory: Memory) -> Step | None:
 
 
 def is_about_to_reset(view: View) -> bool:
-    """Return whether this server has found a poison pill, or lost its mailbox with its peer."""
-    read_at = view.peers.mailbox_read_at
-    is_unread = read_at is not None and read_at < silent_since(view) + view.timing.silence
-    return view.peers.condemned or is_unread
+    """Return whether this server has found a poison pill, or cannot read its mailbox."""
+    due = view.peers.mailbox_due_at
+    return view.peers.condemned or (due is not None and view.now - due > MAILBOX_LATE_S)
 
 
 def is_peer_lost(view: View) -> bool:
@@ -152,6 +152,8 @@ def why_called_off(view: View, began: Memory, level: int | None) -> str:
         return ""
     if (found := obstacle(view, memory)) is not None:
         return f"{NOT_SENT}: {found[1].text}"
+    if is_about_to_reset(view):
+        return f"{NOT_SENT}: the watchdog of {view.me} is about to reset it"
     if view.orders is None or level not in view.orders.levels:
         return f"{NOT_SENT}: the fence device of {memory.peer} has changed"
     is_back = view.hears_peer or view.findings.peer is Member.ANSWERS
@@ -170,10 +172,11 @@ def no_member_advice(me: str) -> Advice:
     return Advice(f"the store member of {me} is not running", "systemctl status clusterctl-etcd")
 
 
-def fork_advice(evidence: str, peer: str) -> Advice:
+def fork_advice(evidence: str, peer: str = "SERVER") -> Advice:
+    """Return how to end a fork. Without `peer`, the advice is the same on both servers."""
     text = (
-        f"the pair has forked: {evidence}. All groups are stopped, and both copies of the data are "
-        f"kept. Choose the one to keep. To give up that of {peer}: power off {peer}, recover the "
+        f"the pair has forked: {evidence}. Both servers stop all groups and keep their data. "
+        f"Choose the copy to keep. To give up that of {peer}: power off {peer}, recover the "
         "store on the other server and run `mirror promote` there; then start "
         f"{peer}, run `cluster join --discard-store` on it, and `mirror discard`"
     )

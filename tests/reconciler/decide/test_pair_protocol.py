@@ -240,7 +240,7 @@ def test_a_holder_does_not_yield() -> None:
     ("changes", "delay_s"),
     [
         ({}, 0.0),
-        ({"peers": silent(mailbox_read_at=NOW - 0.5)}, 0.0),
+        ({"peers": silent(mailbox_due_at=NOW - 0.5)}, 0.0),
         ({"orders": ORDERS.model_copy(update={"peer_groups": 1})}, 1.0),
         ({"findings": replace(NO_PEER, reaches_targets=False)}, 2.0),
         ({"findings": replace(NO_PEER, own=Member.LISTENS)}, 4.0),
@@ -258,7 +258,8 @@ def test_the_better_server_shoots_first(changes: dict[str, Any], delay_s: float)
         {"peers": silent(paused=True)},
         {"peers": silent(pulse_alive=False)},
         {"peers": silent(condemned=True)},
-        {"peers": silent(mailbox_read_at=NOW - 5.0)},
+        {"peers": silent(mailbox_due_at=NOW - 5.0)},
+        {"peers": silent(mailbox_due_at=NOW - 3.0)},
         {"quiet_since": NOW - 1.0},
         {"store_at": NOW - 1.0},
         {"memory": memory(armed=False), "records": records(vouches_for="")},
@@ -278,6 +279,7 @@ def test_what_forbids_a_fence(changes: dict[str, Any]) -> None:
 
 def test_a_fence_is_called_off_when_the_peer_is_back() -> None:
     assert shot.why_called_off(alone(), memory(), 0) == ""
+    assert "watchdog" in shot.why_called_off(alone(peers=silent(condemned=True)), memory(), 0)
     assert shot.why_called_off(alone(peers=heard()), memory(), 0)
     assert shot.why_called_off(alone(memory=memory(vouched="t3")), memory(), None)
 

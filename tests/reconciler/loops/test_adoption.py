@@ -12,10 +12,12 @@ from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.linux.local_state import FileLocalState
 from reconciler.binding import LeftoverDriver
 from reconciler.decide.actions import LocalWant, Want
-from reconciler.decide.local.rights import why_no_reset
+from reconciler.decide.local.rights import plan_local
 from reconciler.decide.records import Cause, Phase
+from reconciler.decide.snapshot import LocalGroup
 from reconciler.loops.agent_loops import AgentLoops, AgentPorts
 from reconciler.loops.group_runner import GroupRunner
+from reconciler.loops.group_slots import GroupSlots
 from reconciler.loops.readiness import StartChecks
 from reconciler.loops.state import AgentState
 from reconciler.ports.driver import ResourceState
@@ -176,5 +178,26 @@ async def test_a_running_resource_without_its_type_is_left_alone(asked: Want) ->
     assert local.phase is not Phase.OFFLINE
     assert all(driver.is_active for driver in drivers.values())
     assert not state.dropped
-    assert why_no_reset(Scene().own("n1").snapshot(), "web", local)
-    assert not why_no_reset(Scene().own("n2").snapshot(), "web", local)
+
+
+@pytest.mark.parametrize(
+    ("has_session", "policy", "resets"),
+    [(True, "stop", False), (False, "keep", False), (False, "stop", True)],
+)
+def test_a_release_that_waits_for_a_type_resets_only_where_the_group_must_stop(
+    has_session: bool, policy: str, resets: bool
+) -> None:
+    snapshot = Scene().own("n1", releasing=True, on_store_loss=policy).snapshot()
+    local = LocalGroup("web", 1, Phase.ONLINE, stuck="no type", lacks_type=True)
+    snapshot = replace(snapshot, local_groups={"web": local})
+    if not has_session:
+        snapshot = replace(snapshot, own_session=None, proof_at=snapshot.now - 60)
+    assert bool(plan_local(snapshot, KEYS).effects) is resets
+
+
+def test_without_its_saved_list_a_resource_without_a_type_may_be_running() -> None:
+    state, specs = agent({}), Scene().resource("added").snapshot().specs
+    added = specs.resources["added"].model_copy(update={"spec": Unusable(group="web")})
+    state.specs = replace(specs, resources={"added": added})
+    assert GroupSlots("web", state, lambda _: GatedDriver(), {}).unmanageable()
+    assert not GroupSlots("web", state, lambda _: GatedDriver(), None).unmanageable()

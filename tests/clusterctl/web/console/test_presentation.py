@@ -112,7 +112,7 @@ async def test_the_overview_shows_a_pair_and_its_next_step(shop: FakeCluster) ->
     for groups in ((), ("web",)):
         page = await page_of(shop, "/", Role.VIEWER, *groups)
         assert "Pair: forked" in page
-        assert "store recover --lost n2" in page
+        assert "store recover --lost SERVER" in page
 
 
 async def test_the_overview_shows_sync_to_viewers_of_the_whole_cluster(shop: FakeCluster) -> None:
