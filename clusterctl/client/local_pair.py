@@ -1,6 +1,7 @@
 """Reads what this server knows about its pair, for commands that find the store without quorum."""
 
 import json
+import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -38,6 +39,8 @@ class LocalPair:
 
     @property
     def text(self) -> str:
+        if self.condition == Condition.FORKED:
+            return self.advice.text
         return f"the store has no quorum: {self.advice.text}"
 
     @property
@@ -62,6 +65,14 @@ class PairWithoutQuorum(Failure):
     def __init__(self, pair: LocalPair) -> None:
         super().__init__(pair.text, ExitCode.UNREACHABLE, pair.next_command)
         self.pair = pair
+
+
+def raise_if_forked(cli: CliContext) -> None:
+    """Raise `PairWithoutQuorum` after a fork: the local member may still show a healthy past."""
+    if not os.access(cli.layout.state / "pair" / "fork.json", os.F_OK):
+        return
+    if (pair := local_pair(cli)) is not None and pair.condition == Condition.FORKED:
+        raise PairWithoutQuorum(pair)
 
 
 @contextmanager

@@ -45,7 +45,12 @@ def doubt(server: str, records: StoredRecords) -> str:
         # A challenge stays in the store after it has ended, so later heartbeats take precedence.
         return ""
     challenge = records.challenges.get(server)
-    if challenge is None:
+    # Nobody hears the survivor of a pair, which answers an old challenge when it boots.
+    is_alone = not deaf and not any(
+        name != server and not is_proven_off(name, records, other.boot_id)
+        for name, other in records.sessions.items()
+    )
+    if challenge is None or is_alone:
         return f"sends no heartbeats that reach {', '.join(deaf)}" if deaf else ""
     answer = records.answers.get(server)
     if answer is None or answer.nonce != challenge.nonce:

@@ -10,7 +10,12 @@ from clusterctl.cli.global_options import ClusterCommand, output_option
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import CheckCode, ExitCode
 from clusterctl.client.failure import explained
-from clusterctl.client.local_pair import LocalPair, PairWithoutQuorum, or_local_pair
+from clusterctl.client.local_pair import (
+    LocalPair,
+    PairWithoutQuorum,
+    or_local_pair,
+    raise_if_forked,
+)
 from clusterctl.client.quorum import QuorumLost
 from clusterctl.render.jobs import job_lines
 from clusterctl.render.rows import fencing
@@ -51,6 +56,7 @@ def command(cli: CliContext, check: bool, watch: bool, output: str) -> int:
         return _check(cli)
     try:
         with or_local_pair(cli):
+            raise_if_forked(cli)
             if watch:
                 asyncio.run(_watch(cli, output))
                 return ExitCode.DONE
@@ -106,6 +112,7 @@ async def _watch(cli: CliContext, output: str) -> None:
 def _check(cli: CliContext) -> int:
     try:
         with or_local_pair(cli):
+            raise_if_forked(cli)
             name, _, found = asyncio.run(_read(cli))
     except PairWithoutQuorum as error:
         pair = error.pair

@@ -10,7 +10,7 @@ from clusterctl.cli.global_options import ClusterCommand, output_option
 from clusterctl.cli.grammar import OBJECT
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
-from clusterctl.client.local_pair import PairWithoutQuorum, or_local_pair
+from clusterctl.client.local_pair import PairWithoutQuorum, or_local_pair, raise_if_forked
 from clusterctl.client.objects import find_ref
 from clusterctl.render.rows import NEEDS
 from clusterctl.render.why import why_lines
@@ -46,6 +46,7 @@ def command(cli: CliContext, ref: str, output: str) -> ExitCode:
 
     try:
         with or_local_pair(cli):
+            raise_if_forked(cli)
             explanation = asyncio.run(work())
     except PairWithoutQuorum as error:
         if output == "json":

@@ -190,6 +190,16 @@ def test_a_fork_is_shown_after_a_reboot(n1: Survivor) -> None:
     assert json.loads(n1.run("status", "-o", "json").out)["pair"]["state"] == "forked"
 
 
+@pytest.mark.parametrize("command", [("status",), ("status", "--check"), ("why", "group/web")])
+def test_a_fork_is_shown_although_the_store_answers(n1: Survivor, command: tuple[str]) -> None:
+    n1.cluster.store_errors.clear()
+    n1.publish(condition=Condition.FORKED, text="the pair has forked", has_store=True)
+    n1.cluster.file("host/var/lib/clusterctl/pair/fork.json", "{}")
+    result = n1.run(*command)
+    assert result.code != 0
+    assert "the pair has forked" in result.out + result.err
+
+
 def test_the_folder_of_a_former_pair_is_ignored(n1: Survivor) -> None:
     n1.reboot()
     n1.configure("demo", "http://memory:1", "http://other:1", "http://third:1")

@@ -40,6 +40,9 @@ class _Wire:
     def listen(self, *, wanted: bool) -> None:
         self.listens = wanted
 
+    def mailbox_due_at(self) -> None:
+        return None
+
     def mailboxes(self) -> list[Any]:
         return []
 

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
+from clusterctl.client.exit_codes import ExitCode
 from clusterctl.lab import inside, plan, power
 from tests.system.acceptance import observer
 from tests.system.acceptance.evidence import Due, Intended, Log, Read, Running, Write, select
@@ -139,14 +140,25 @@ class Cluster:
         writes = select(self.log.records(), Write, row.name)
         return next(write.server for write in reversed(writes) if write.server)
 
-    def move(self, rows: Iterable[Row], server: str) -> None:
+    def move(self, rows: Iterable[Row], server: str, *, is_repeated: bool = False) -> None:
+        """Move the groups. With `is_repeated`, a command is repeated while the store is down."""
         moving = [row for row in rows if self.owner(row) != server]
-        self.ctl_each([("move", self.group(row), "--to", server, "--no-wait") for row in moving])
+        lines = [("move", self.group(row), "--to", server, "--no-wait") for row in moving]
+        if is_repeated:
+            self.wait(lambda: self._why_not_taken(lines))
+        else:
+            self.ctl_each(lines)
         self.wait(
             lambda: [
                 f"{row.name} is not on {server}" for row in moving if self.owner(row) != server
             ]
         )
+
+    def _why_not_taken(self, lines: Sequence[Sequence[str]]) -> list[str]:
+        done = self.ctl_each(lines, check=False)
+        if done.returncode not in (0, ExitCode.UNREACHABLE):
+            raise Failed(f"clusterctl {lines[0][0]}: exit {done.returncode}\n{done.stderr}")
+        return ["the store does not answer"] if done.returncode else []
 
     @contextlib.contextmanager
     def undisturbed(self) -> Iterator[None]:

@@ -82,7 +82,8 @@ def full_disk(cluster: Cluster, server: str) -> None:
     cluster.shell(server, f"rm -f /run/full; systemd-run --unit filler sh -c '{writer}'")
     cluster.shell(server, "until test -e /run/full; do sleep 0.2; done")
     cluster.serves()
-    cluster.move(cluster.rows, other(server))
+    # The full disk may end a member, and a pair has no store until that server yields.
+    cluster.move(cluster.rows, other(server), is_repeated=len(cluster.servers) == 2)
     cluster.serves()
     cluster.shell(server, f"systemctl stop filler; rm {_FILLER}")
 
