@@ -16,6 +16,6 @@ def test_a_challenge_counts_only_while_another_server_runs(
             n: Session(server=n, boot_id=f"{n}-boot", incarnation=n, lease=1) for n in running
         },
         challenges={"n1": Challenge(server="n1", challenger="n2", nonce="x")},
-        answers={"n1": Answer(server="n1", nonce="x", pulse_alive=False)},
+        answers={"n1": Answer(server="n1", boot_id="n1-boot", nonce="x", pulse_alive=False)},
     )
     assert bool(doubt("n1", records)) is is_suspect
