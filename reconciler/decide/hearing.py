@@ -86,7 +86,8 @@ class PeersView:
     self_fencing: bool | None = None
     unheard_since: Mapping[str, float] = field(default_factory=dict)
     carries_pair: bool = True  # False for a daemon of a release without pairs
-    mailbox_due_at: float | None = None  # None if the watchdog depends on no poison-pill mailbox
+    mailbox_read_at: float | None = None  # None if the watchdog depends on no poison-pill mailbox
+    mailbox_due_at: float | None = None
 
     def was_frozen(self, since: float, group: str | None = None) -> bool:
         """Return whether the group (by default, any group) has been frozen since that time.

@@ -57,6 +57,11 @@ class Feeding:
             fed = fed and mailbox.may_feed(now)
         return fed
 
+    def mailbox_read_at(self) -> float | None:
+        """Return the oldest last read of the mailboxes on which feeding depends; None if none."""
+        boxes = (box for _, box in self._paths.mailboxes() if box.promised_s)
+        return min((box.read_at or 0.0 for box in boxes), default=None)
+
     def _promise(self, name: str, mailbox: Mailbox, seconds: int, now: float) -> None:
         """Announce the watchdog timeout in a disk's poison-pill mailbox, once the disk answers.
 

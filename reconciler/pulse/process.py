@@ -579,6 +579,7 @@ class Pulse:
             "watchdog": self._watchdog.summary(now),
             "contact": self._freezing.summary(),
             "carries_pair": True,
+            "mailbox_read_at": self._feeding.mailbox_read_at(),
             "mailbox_due_at": self._paths.mailbox_due_at(),
             "peers": {},
         }

@@ -83,7 +83,11 @@ class LinuxGauges:
 
     def certificates(self) -> dict[str, float]:
         found = {}
-        for path in sorted(self._pki_directory.glob("*.crt")):
+        try:
+            paths = sorted(self._pki_directory.glob("*.crt"))
+        except OSError:  # such as too many open files; the next measurement tries again
+            return {}
+        for path in paths:
             try:
                 parsed = x509.load_pem_x509_certificate(path.read_bytes())
             except (OSError, ValueError):

@@ -58,6 +58,7 @@ def parse_view(message: dict[str, Any], *, pulse_alive: bool = False) -> PeersVi
         self_fencing=message["dead_man"].get("self_fencing"),
         unheard_since=message.get("unheard_since", {}),
         carries_pair=message.get("carries_pair", False),
+        mailbox_read_at=message.get("mailbox_read_at"),
         mailbox_due_at=message.get("mailbox_due_at"),
     )
 

@@ -33,8 +33,11 @@ def shoot(view: View, memory: Memory) -> Step | None:
 
 def is_about_to_reset(view: View) -> bool:
     """Return whether this server has found a poison pill, or cannot read its mailbox."""
-    due = view.peers.mailbox_due_at
-    return view.peers.condemned or (due is not None and view.now - due > MAILBOX_LATE_S)
+    peers = view.peers
+    read_at, due = peers.mailbox_read_at, peers.mailbox_due_at
+    is_lost_with_peer = read_at is not None and read_at < silent_since(view) + view.timing.silence
+    is_late = due is not None and view.now - due > MAILBOX_LATE_S
+    return peers.condemned or is_lost_with_peer or is_late
 
 
 def is_peer_lost(view: View) -> bool:

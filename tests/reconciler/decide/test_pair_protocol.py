@@ -240,7 +240,7 @@ def test_a_holder_does_not_yield() -> None:
     ("changes", "delay_s"),
     [
         ({}, 0.0),
-        ({"peers": silent(mailbox_due_at=NOW - 0.5)}, 0.0),
+        ({"peers": silent(mailbox_read_at=NOW - 1.0, mailbox_due_at=NOW - 0.5)}, 0.0),
         ({"orders": ORDERS.model_copy(update={"peer_groups": 1})}, 1.0),
         ({"findings": replace(NO_PEER, reaches_targets=False)}, 2.0),
         ({"findings": replace(NO_PEER, own=Member.LISTENS)}, 4.0),
@@ -258,7 +258,7 @@ def test_the_better_server_shoots_first(changes: dict[str, Any], delay_s: float)
         {"peers": silent(paused=True)},
         {"peers": silent(pulse_alive=False)},
         {"peers": silent(condemned=True)},
-        {"peers": silent(mailbox_due_at=NOW - 5.0)},
+        {"peers": silent(mailbox_read_at=NOW - 5.0, mailbox_due_at=NOW)},
         {"peers": silent(mailbox_due_at=NOW - 3.0)},
         {"quiet_since": NOW - 1.0},
         {"store_at": NOW - 1.0},

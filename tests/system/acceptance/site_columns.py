@@ -2,7 +2,7 @@
 
 from itertools import combinations
 
-from clusterctl.lab import faults, inside
+from clusterctl.lab import faults, inside, plan
 from tests.support.interruptions import interrupt
 from tests.system.acceptance.cluster import PAIR, Cluster, other
 from tests.system.acceptance.columns import Event, crash
@@ -23,6 +23,12 @@ def stall(cluster: Cluster, server: str) -> None:
 
 def client_cable(cluster: Cluster, server: str) -> None:
     """The owner's cable to the clients is pulled, and stays out until the groups have moved."""
+    if cluster.servers == PAIR:  # two servers cannot tell whose port drops traffic
+        port = plan.port_name(cluster.plan.server(server), "public")
+        inside.run_in_lab(cluster.plan, ["ip", "link", "set", port, "down"])
+        cluster.serves()
+        inside.run_in_lab(cluster.plan, ["ip", "link", "set", port, "up"])
+        return
     faults.cut(cluster.plan, [faults.Cut(server, "public")])
     cluster.serves()
     faults.heal(cluster.plan)

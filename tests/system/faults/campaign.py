@@ -192,6 +192,8 @@ class Campaign:
             except (AssertionError, OSError, subprocess.SubprocessError) as error:
                 self._say(f"  {planned.kind} healed by force: {error}")
                 self.bed.heal_everything()
+                if fault.needs_store:  # the other fault may have paused it
+                    fault.heal()
             self.write(note("healed", **of))
 
         return inject

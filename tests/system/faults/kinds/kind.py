@@ -18,7 +18,8 @@ class Fault:
     have to wait until then, because no proof is to be had before.
 
     `waits`: the cluster must start nothing and switch nobody off while it is in force. `remedy` is
-    the operator's command that ends that wait; all groups must then run before it is healed."""
+    the operator's command that ends that wait; all groups must then run before it is healed.
+    `needs_store`: only `heal` takes it back, and only while the store has a quorum."""
 
     targets: tuple[str, ...]
     heal: Heal
@@ -26,6 +27,7 @@ class Fault:
     blocked: str = ""
     waits: bool = False
     remedy: Callable[[], None] | None = None
+    needs_store: bool = False
 
 
 Inject = Callable[[Bed, random.Random], Fault]

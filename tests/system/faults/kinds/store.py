@@ -10,6 +10,7 @@ import sys
 from tests.system.faults.bed import TTL_S, Bed
 from tests.system.faults.kinds.kind import Fault, kind
 
+DISARM_ATTEMPTS = 4
 # What etcd does when its quota is used up: no write is accepted until the alarm is disarmed.
 RAISE_ALARM = """
 import sys, grpc
@@ -91,9 +92,13 @@ def no_space(bed: Bed, rng: random.Random) -> Fault:
     assert not done.returncode, done.stderr.strip().splitlines()[-1]
 
     def heal() -> None:
+        for _ in range(DISARM_ATTEMPTS - 1):  # members that were away need an election
+            with contextlib.suppress(subprocess.SubprocessError):
+                bed.etcdctl("alarm", "disarm")
+                return
         bed.etcdctl("alarm", "disarm")
 
-    return Fault(bed.servers, heal, "", "the store takes no writes")
+    return Fault(bed.servers, heal, "", "the store takes no writes", needs_store=True)
 
 
 def _varint(number: int) -> list[int]:
