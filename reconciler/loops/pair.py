@@ -66,7 +66,7 @@ class PairLoop:
         memory = self._files.memory()
         self._memory = memory if memory and memory.boot_id == state.boot_id else None
         self._holder, self._fork = self._files.holder(), self._files.fork()
-        self._is_holder_flushed, self._is_fork_saved = False, True
+        self._is_holder_flushed, self._is_holder_saved, self._is_fork_saved = False, True, True
         self._tickets = self._saved_tickets = (self._files.tickets() or Tickets()).vouched
         self._saving: asyncio.Task[None] | None = None
         self._took_at = NEVER
@@ -133,6 +133,8 @@ class PairLoop:
         """Return a step that changes nothing, but brings the durable files up to date."""
         if self._fork is not None and not self._is_fork_saved:
             return SaveFork(self._fork)
+        if self._holder is not None and not self._is_holder_saved:
+            return SaveHolder(self._holder)
         return SaveMemory(self._memory) if self._memory and self._may_get_file_back else None
 
     def _pause(self, view: View) -> float:
@@ -302,7 +304,7 @@ class PairLoop:
                 await self._save_memory(step)
             case SaveHolder():
                 await self._files.save_holder(step.holder)
-                self._holder = step.holder
+                self._holder, self._is_holder_saved = step.holder, True
             case SaveFork():
                 self._fork = step.fork or self._fork  # a fork applies even if the disk is full
                 self._is_fork_saved = False
@@ -370,6 +372,8 @@ class PairLoop:
             await self._files.save_holder(None)
         except OSError:
             if self._holder is not None:  # it stays the holder, so its spare needs the file
+                self._is_holder_saved = False
                 await self._files.save_holder(self._holder)
+                self._is_holder_saved = True
             raise
-        self._holder, self._is_holder_flushed = None, True
+        self._holder, self._is_holder_flushed, self._is_holder_saved = None, True, True

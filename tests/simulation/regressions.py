@@ -18,6 +18,12 @@ from tests.support.simulator.scenarios import (
 )
 
 
+async def reboot_keeps_what_came_up(cluster: SimCluster) -> None:
+    await stories.quick_restart(cluster)
+    known = stories.ownership(cluster).proven or {}
+    expect(set(known) == {"a-0", "a-1"}, f"both resources have run before, not only {known}")
+
+
 async def two_fences_in_a_row(cluster: SimCluster) -> None:
     await all_up(cluster)
     victims = stories.others(cluster, stories.leader(cluster))
@@ -90,6 +96,12 @@ STORIES: tuple[tuple[str, Story, int], ...] = (
         """nobody could tell whether a resource runs, after the reset neither: the server reset
         itself as soon as it was up, again and again""",
         unclear_after_the_reset_too,
+        3,
+    ),
+    (
+        """an owner that rebooted forgot that its resources had ever run, so a failed stop of one
+        was ignored, and its storage was stopped under it""",
+        reboot_keeps_what_came_up,
         3,
     ),
 )

@@ -1,5 +1,6 @@
 """What a server measures of itself, tested on this very machine."""
 
+import errno
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -56,3 +57,13 @@ async def test_who_waits_for_a_closed_network_opens_no_socket(tmp_path: Path) ->
     with pytest.raises(HostError, match="closed"):
         await network.changed()
     assert network._notices is None
+
+
+def test_certificates_that_cannot_be_listed_do_not_end_the_agent(
+    gauges: LinuxGauges, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fails(*_: object) -> None:
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    monkeypatch.setattr(Path, "glob", fails)
+    assert gauges.certificates() == {}

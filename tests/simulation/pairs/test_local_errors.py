@@ -125,3 +125,29 @@ def test_a_fork_that_could_not_be_saved_is_saved_later(monkeypatch: pytest.Monke
     found: set[str] = set()
     play(1, story, 2, PAIR)  # a forked pair does not converge
     assert found == {"n1", "n2"}
+
+
+def test_a_holder_file_that_a_failed_retirement_removed_is_written_again(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async def story(cluster: SimCluster) -> None:
+        await both_armed(cluster)
+        save, files = SimPairFiles.save_holder, pair_of(cluster).sides["n2"].files
+
+        async def only_removes(port: SimPairFiles, holder: Any) -> None:
+            if holder is None:
+                await save(port, None)
+            if port._server == "n2":
+                unreadable()
+
+        cluster.set_power("n1", False)
+        await runs_all(cluster, "n2")
+        monkeypatch.setattr(SimPairFiles, "save_holder", only_removes)
+        cluster.set_power("n1", True)
+        await until(cluster, lambda: not files.get("holder"), "the file is removed")
+        cluster.set_power("n1", False)
+        await asyncio.sleep(2.0)
+        monkeypatch.undo()
+        await until(cluster, lambda: pair_of(cluster).sides["n2"].spare_votes, "the spare votes")
+
+    passes(story)
