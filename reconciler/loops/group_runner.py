@@ -564,6 +564,7 @@ class GroupRunner:
         self.stuck = ""
         self._epoch = want.epoch
         self.stop_ms = (self._state.clock.now() - began) * 1000
+        self._here.note_all_stopped()
         self._state.local_state.save_started(self.group, None)
         self._set_phase(Phase.OFFLINE)
         self._state.events.emit(

@@ -44,6 +44,9 @@ class GroupSlots:
         names = specs.resources_of(self.group) if specs and self._is_list_lost else self._adopted
         return next(filter(None, map(self._why_unmanageable, names)), "")
 
+    def note_all_stopped(self) -> None:
+        self._is_list_lost = False
+
     def _why_unmanageable(self, name: str) -> str:
         specs = self._state.specs
         resource = specs.resources.get(name) if specs else None

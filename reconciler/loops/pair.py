@@ -193,8 +193,14 @@ class PairLoop:
             took_at=self._took_at,
             rehearses=self._probes.rehearses,
             was_unpaired=self._was_unpaired,
+            is_fork_set_aside=self._is_fork_set_aside(),
             tickets=self._tickets,
         )
+
+    def _is_fork_set_aside(self) -> bool:
+        with suppress(OSError):
+            return self._fork is not None and self._files.fork() is None
+        return False
 
     # -- telling others -------------------------------------------------------------------------
 

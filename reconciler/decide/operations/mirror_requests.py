@@ -252,7 +252,8 @@ def _progress(
 
 def _promoted(snapshot: Snapshot, resource: Resource, to: str) -> str:
     stored = snapshot.mirrors.get(resource.metadata.name)
-    lost = " and ".join(stored.record.servers) if stored else "the other side"
+    others = [name for name in stored.record.servers if name != to] if stored else []
+    lost = " and ".join(others) or "the other side"
     return (
         f"{to} may be primary of {resource.metadata.name}; data that only {lost} had is discarded"
     )

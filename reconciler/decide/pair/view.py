@@ -131,6 +131,7 @@ class View:
     took_at: float = NEVER  # when this agent last took the vote
     rehearses: bool = False  # a rehearsal is due; see `Word.rehearses`
     was_unpaired: bool = False  # this agent has seen the cluster before it became a pair
+    is_fork_set_aside: bool = False  # an operator's command has replaced this server's store
     tickets: tuple[str, ...] = ()  # see `files.Tickets`
 
     @property

@@ -336,3 +336,10 @@ def test_orders_from_long_before_the_silence_allow_no_automatic_fence() -> None:
         assert step(view) is None
         assert condition(view, memory())[1].next_command == "clusterctl fence n2"
     assert isinstance(step(alone(store_at=NOW - 60)), Shoot), "the store was down for both"
+
+
+def test_a_fork_outlasts_a_store_that_the_peer_has_recovered() -> None:
+    """Without its file, `cluster join` would not give up this server's mirrors."""
+    loser = calm(fork=Fork(member="m", peer="n2", evidence="x"), records=Records())
+    assert (step(loser), decide_pair(loser).standing.allows_copies) == (None, False)
+    assert step(replace(loser, is_fork_set_aside=True)) == SaveFork(None)
