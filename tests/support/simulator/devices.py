@@ -21,7 +21,7 @@ from reconciler.ports.power import (
     always,
 )
 from specs.scalars import parse_duration
-from tests.support.simulator.ears import HEARTBEAT_S, MISSES
+from tests.support.simulator.ears import MISSES
 from tests.support.simulator.facts import Deceived, PairShot, PowerCommand
 from tests.support.simulator.pair.machines import IN_PAIR_LOOP
 from tests.support.simulator.quorum import SimPill
@@ -143,9 +143,7 @@ class SimDevice:
             self._power(victim, False, "bmc")
 
     def _silent_s(self, victim: str) -> float:
-        return (
-            self._world.ears.missed(victim, self._me) * HEARTBEAT_S if victim != self._me else 0.0
-        )
+        return self._world.ears.silent_s(victim, self._me) if victim != self._me else 0.0
 
     def _power_command(self, victim: str) -> PowerCommand:
         return PowerCommand(
