@@ -111,6 +111,10 @@ class Bed:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, number)
 
+    def agent_starts(self, server: str) -> int:
+        log = self.plan.node_directory(server) / "log/agent.log"
+        return log.read_bytes().count(b'"event": "agent_started"')
+
     def running(self, server: str) -> bool:
         return power.read(self.plan.node_directory(server)).running
 

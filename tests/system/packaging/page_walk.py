@@ -7,6 +7,7 @@ from tests.system.packaging.installed_servers import (
     BMC_PASSWORD,
     NAMES,
     InstalledServers,
+    download,
     eventually,
 )
 
@@ -83,6 +84,21 @@ def main_pid(servers: InstalledServers, name: str, unit: str) -> str:
 
 def has_started(servers: InstalledServers, name: str) -> bool:
     return not servers.run(name, "systemctl", "list-jobs", "--no-legend", "clusterctl-*").stdout
+
+
+def install(walk: Walk, package: Path) -> None:
+    servers = walk.servers
+    etcd = download("etcd-server")
+    for name in NAMES:
+        servers.put(name, "/root/etcd-server.deb", etcd.read_bytes())
+        servers.put(name, f"/root/{package.name}", package.read_bytes())
+    walk("each", "systemctl mask etcd.service")
+    for name in NAMES:  # servers of this test have no network to get it from
+        walk.on(name, "dpkg -i etcd-server.deb")
+    walk("each", f"apt-get install -y ./{package.name}")
+    for name in NAMES:
+        state = servers.run(name, "systemctl", "is-enabled", "clusterctl-agent", check=False)
+        assert state.stdout.strip() == "disabled"  # the package enables nothing
 
 
 def make_cluster(walk: Walk) -> None:

@@ -11,7 +11,6 @@ from tests.support.lab.lab_under_test import keys_in
 from tests.system.packaging.installed_servers import (
     NAMES,
     InstalledServers,
-    download,
     eventually,
     missing,
 )
@@ -23,6 +22,7 @@ from tests.system.packaging.page_walk import (
     cgroup,
     first_group,
     healthy,
+    install,
     main_pid,
     make_cluster,
     pid_of,
@@ -53,21 +53,6 @@ def test_the_page_is_walked(servers: InstalledServers, package: Path) -> None:
         servers.tell_journals()
         raise
     assert walk.open == []
-
-
-def install(walk: Walk, package: Path) -> None:
-    servers = walk.servers
-    etcd = download("etcd-server")
-    for name in NAMES:
-        servers.put(name, "/root/etcd-server.deb", etcd.read_bytes())
-        servers.put(name, f"/root/{package.name}", package.read_bytes())
-    walk("each", "systemctl mask etcd.service")
-    for name in NAMES:  # servers of this test have no network to get it from
-        walk.on(name, "dpkg -i etcd-server.deb")
-    walk("each", f"apt-get install -y ./{package.name}")
-    for name in NAMES:
-        state = servers.run(name, "systemctl", "is-enabled", "clusterctl-agent", check=False)
-        assert state.stdout.strip() == "disabled"  # the package enables nothing
 
 
 def agent_restart_and_upgrade(walk: Walk) -> None:

@@ -80,10 +80,11 @@ def rolling(bed: Bed, rng: random.Random) -> Fault:
     """With SIGTERM as an upgrade does, or with SIGKILL."""
     number = rng.choice((signal.SIGTERM, signal.SIGKILL))
     for server in rng.sample(bed.servers, len(bed.servers)):
-        before = bed.pids(server, "agent")
-        bed.signal(before, number)
+        # Not only until its process exists: the next round's fault would meet a missing agent.
+        before = bed.agent_starts(server)
+        bed.signal(bed.pids(server, "agent"), number)
         deadline = time.monotonic() + RESTART_S
-        while bed.pids(server, "agent") in ([], before) and time.monotonic() < deadline:
+        while bed.agent_starts(server) == before and time.monotonic() < deadline:
             time.sleep(0.1)
         time.sleep(rng.uniform(0.0, 2.0))
     return Fault(bed.servers, _nothing, number.name)

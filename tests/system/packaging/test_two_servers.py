@@ -1,0 +1,82 @@
+"""The package's own units for a pair's spare and for a witness, on servers that boot systemd."""
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+
+from tests.system.packaging.installed_servers import BMC_PASSWORD, InstalledServers, missing
+from tests.system.packaging.installed_servers import eventually as wait_until
+from tests.system.packaging.installed_setup import servers as servers
+from tests.system.packaging.page_walk import INSTALL, Walk, answer, healthy, install
+
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.long,
+    pytest.mark.skipif(bool(missing()), reason=missing() or "systemd servers can be made"),
+    pytest.mark.timeout(1800),
+]
+
+PAIR = ("n1", "n2")
+WITNESS_UNITS = " ".join(f"clusterctl-witness-{unit}@demo" for unit in ("etcd", "agent", "keys"))
+
+
+def eventually(condition, what: str) -> None:
+    wait_until(condition, what, 180.0)
+
+
+def pair_state(walk: Walk) -> str:
+    done = walk.servers.run("n1", "clusterctl", "status", "-o", "json", check=False)
+    return (json.loads(done.stdout or "{}").get("pair") or {}).get("state", "")
+
+
+def make_pair(walk: Walk) -> None:
+    (init,) = [line for _, line in walk.lines if "cluster init" in line]
+    walk("n1", init)
+    join = "clusterctl cluster join - --server n2 --address 10.77.1.12 --address 10.77.2.12"
+    walk("n2", join, walk("n1", "clusterctl cluster token"))
+    for name in PAIR:
+        walk.servers.put(name, "/etc/clusterctl/secrets/bmc", f"{BMC_PASSWORD}\n")
+    (specs,) = re.findall(r"^```yaml\n(.*?)^```", INSTALL, flags=re.MULTILINE | re.DOTALL)
+    walk.servers.put("n1", "/root/cluster.yaml", specs.rpartition("---\n")[0])
+    walk("n1", "clusterctl apply cluster.yaml")
+    for name, peer in (PAIR[::-1], PAIR):
+        walk.on(peer, "clusterctl wait cluster/demo --for armed --timeout 150s")
+        walk.on(peer, f"clusterctl drain {name}")
+        walk.on(peer, f"clusterctl fence drill {name} --yes-i-mean {name}")
+        walk.on(peer, f"clusterctl undrain {name}")
+    eventually(lambda: pair_state(walk) == "protected", "the pair is protected")
+    web = "/usr/share/doc/clusterctl/examples/01-web/web.yaml"
+    walk.on("n1", f"sed 's/n1, n2, n3/n1, n2/' {web} >web.yaml; clusterctl apply web.yaml")
+    eventually(lambda: answer(walk.servers) == "n1", "n1 answers the client")
+
+
+def survives(walk: Walk, owner: str, survivor: str) -> None:
+    walk.servers.crash(owner)
+    eventually(lambda: answer(walk.servers) == survivor, f"{survivor} answers the client")
+    eventually(lambda: healthy(walk, survivor) == "ok", f"{owner} is a member again")
+
+
+def test_a_pair_gains_and_loses_a_witness(servers: InstalledServers, package: Path) -> None:
+    walk = Walk(servers)
+    try:
+        install(walk, package)
+        make_pair(walk)
+        survives(walk, "n1", "n2")
+
+        token = walk.on("n1", "clusterctl cluster token --no-admin")
+        walk.on("n3", "clusterctl cluster join - --witness --server w --address 10.77.1.13", token)
+        eventually(lambda: (pair_state(walk), healthy(walk)) == ("", "ok"), "the witness votes")
+        assert walk.on("n3", f"systemctl is-active {WITNESS_UNITS}").split() == ["active"] * 3
+        assert answer(servers) == "n2"
+        survives(walk, "n2", "n1")
+
+        walk.on("n3", "systemctl disable --now clusterctl-witness-agent@demo")
+        walk.on("n1", "clusterctl cluster leave w --yes-i-mean w")
+        walk.on("n3", f"systemctl disable --now {WITNESS_UNITS}")
+        eventually(lambda: pair_state(walk) == "protected", "the two are a pair again")
+        assert answer(servers) == "n1"
+    except BaseException:
+        servers.tell_journals()
+        raise
