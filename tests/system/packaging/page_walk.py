@@ -132,6 +132,14 @@ def make_cluster(walk: Walk) -> None:
         assert f"priority: {priority}\n" in policy
 
 
+def drill_pair(walk: Walk) -> None:
+    for name, peer in (("n2", "n1"), ("n1", "n2")):
+        walk.on(peer, "clusterctl wait cluster/demo --for armed --timeout 150s")
+        walk.on(peer, f"clusterctl drain {name}")
+        walk.on(peer, f"clusterctl fence drill {name} --yes-i-mean {name}")
+        walk.on(peer, f"clusterctl undrain {name}")
+
+
 def first_group(walk: Walk) -> None:
     servers = walk.servers
     for name in NAMES:

@@ -20,6 +20,7 @@ from tests.system.packaging.page_walk import (
     answer,
     boot_id,
     cgroup,
+    drill_pair,
     first_group,
     healthy,
     install,
@@ -176,7 +177,9 @@ def one_leaves(walk: Walk) -> None:
     walk("n3", "systemctl disable --now clusterctl-etcd clusterctl-enrolment")
     eventually(lambda: rotate(servers), "another key for the others")
     assert servers.run("n1", "clusterctl", "get", "server/n3", check=False).returncode != 0
-    eventually(lambda: healthy(walk) == "ok", "all is well without n3")
+    eventually(lambda: "passed a drill" in healthy(walk), "the two are a pair, which needs drills")
+    drill_pair(walk)
+    eventually(lambda: healthy(walk) == "ok", "all is well without n3", 120)
     assert answer(servers) in ("n1", "n2")
 
 

@@ -9,7 +9,7 @@ import pytest
 from tests.system.packaging.installed_servers import BMC_PASSWORD, InstalledServers, missing
 from tests.system.packaging.installed_servers import eventually as wait_until
 from tests.system.packaging.installed_setup import servers as servers
-from tests.system.packaging.page_walk import INSTALL, Walk, answer, healthy, install
+from tests.system.packaging.page_walk import INSTALL, Walk, answer, drill_pair, healthy, install
 
 pytestmark = [
     pytest.mark.integration,
@@ -41,11 +41,7 @@ def make_pair(walk: Walk) -> None:
     (specs,) = re.findall(r"^```yaml\n(.*?)^```", INSTALL, flags=re.MULTILINE | re.DOTALL)
     walk.servers.put("n1", "/root/cluster.yaml", specs.rpartition("---\n")[0])
     walk("n1", "clusterctl apply cluster.yaml")
-    for name, peer in (PAIR[::-1], PAIR):
-        walk.on(peer, "clusterctl wait cluster/demo --for armed --timeout 150s")
-        walk.on(peer, f"clusterctl drain {name}")
-        walk.on(peer, f"clusterctl fence drill {name} --yes-i-mean {name}")
-        walk.on(peer, f"clusterctl undrain {name}")
+    drill_pair(walk)
     eventually(lambda: pair_state(walk) == "protected", "the pair is protected")
     web = "/usr/share/doc/clusterctl/examples/01-web/web.yaml"
     walk.on("n1", f"sed 's/n1, n2, n3/n1, n2/' {web} >web.yaml; clusterctl apply web.yaml")
