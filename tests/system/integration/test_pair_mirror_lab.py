@@ -132,6 +132,17 @@ def stop_etcd(lab: LabUnderTest, server: str) -> None:
     lab.lab("kill", f"{server}/etcd")
 
 
+def _wait_for_store_read(lab: LabUnderTest, server: str) -> None:
+    """Wait until the agent of this boot has judged a store: its own, or the recovered one."""
+
+    def has_read() -> bool:
+        log = lab.run(server, "cat", "/var/log/clusterctl/agent.log")[1]
+        boot = lab.run(server, "cat", "/run/clusterctl/boot-id")[1].strip()
+        return bool(boot) and "store_doubted" in log.partition(boot)[2]
+
+    eventually(has_read, "it remembers the fork", WAIT_S)
+
+
 def keep(lab: LabUnderTest, kept: str, give_up: str) -> None:
     """Do what the messages say, and then move the group to the server that was given up."""
     pair.set_bmcs(lab, "ok")
@@ -155,7 +166,8 @@ def keep(lab: LabUnderTest, kept: str, give_up: str) -> None:
 
     before = digest(lab, give_up)
     lab.lab("power", give_up, "on")
-    eventually(lambda: pair.condition(lab, give_up) == "forked", "it remembers the fork", WAIT_S)
+    _wait_for_store_read(lab, give_up)
+    assert "the pair has forked" in "".join(lab.run(give_up, "clusterctl", "status")[1:])
     assert not _is_mounted(lab, give_up)
     stop_etcd(lab, give_up)
     token = lab.output(kept, "clusterctl", "cluster", "token")
