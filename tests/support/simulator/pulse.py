@@ -220,6 +220,7 @@ class SimPeers:
         self._deadline: float | None = None
         self._hold: bool | None = None
         self._pair: tuple[str, bool] | None = None
+        self._word_sent_at = 0.0
         self._entries: list[dict[str, Any]] | None = None
         self._watchdog: tuple[int, float, float] | None = None
         self._armed_as: tuple[float, float] | None = None
@@ -297,6 +298,8 @@ class SimPeers:
         sent_at = world.loop.now
         if all(peer.paths[network].missed for network in NETWORKS):
             sent_at -= (self._clock.now() - peer.heard_at) / self._clock.rate
+        # The real daemon never goes back to an older heartbeat.
+        sent_at = self._word_sent_at = max(sent_at, self._word_sent_at)
         pulse = host.pulse if isinstance(host.pulse, SimPulse) else None
         alive = pulse is not None and host.clock.now() - pulse.reported_at <= pulse.deadline
         return replace(peer, pair=world.pair.word_at(peer.server, sent_at), agent_alive=alive)
