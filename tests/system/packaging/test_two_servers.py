@@ -69,7 +69,8 @@ def test_a_pair_gains_and_loses_a_witness(servers: InstalledServers, package: Pa
         survives(walk, "n2", "n1")
 
         walk.on("n3", "systemctl disable --now clusterctl-witness-agent@demo")
-        walk.on("n1", "clusterctl cluster leave w --yes-i-mean w")
+        leave = ("clusterctl", "cluster", "leave", "w", "--yes-i-mean", "w")
+        eventually(lambda: not servers.run("n1", *leave, check=False).returncode, "w has left")
         walk.on("n3", f"systemctl disable --now {WITNESS_UNITS}")
         eventually(lambda: pair_state(walk) == "protected", "the two are a pair again")
         assert answer(servers) == "n1"
