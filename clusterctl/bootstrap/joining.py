@@ -78,6 +78,8 @@ async def join(
     by default a free one is chosen.
     """
     require_local(addresses)
+    if not discard_store:
+        pair_remains.refuse_if_forked(layout)
     ca, ports = await _fetch_ca(token)
     layout.prepare()
     _refuse_other_cluster(layout, ca)

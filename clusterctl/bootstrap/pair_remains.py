@@ -1,5 +1,6 @@
 """Reads and sets aside the files that a pair keeps on this server, when its store is replaced."""
 
+import os
 from datetime import UTC, datetime
 
 from clusterctl.host.layout import BootstrapError, Layout
@@ -16,6 +17,15 @@ def spare_paths(layout: Layout) -> SparePaths:
 
 def files(layout: Layout) -> LinuxPairFiles:
     return LinuxPairFiles(layout.state, spare_paths(layout).run)
+
+
+def refuse_if_forked(layout: Layout) -> None:
+    """Raise `BootstrapError` if this server remembers a fork, which only `set_aside` ends."""
+    if os.access(layout.state / "pair" / "fork.json", os.F_OK):
+        raise BootstrapError(
+            "this server's pair has forked; to give up its data, repeat this command with "
+            "--discard-store"
+        )
 
 
 def give_up_mirrors(layout: Layout) -> None:

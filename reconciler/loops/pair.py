@@ -97,7 +97,7 @@ class PairLoop:
                 step = decision.step or self._flush_step()
                 if step is not None and await self._try(decision, step):
                     continue
-                is_idle = decision.step is None and decision.record is None
+                is_idle = decision.step is None and decision.record is None and view.fork is None
                 if view.memory is None and view.records is not None and is_idle:
                     await self._setup.wait()
                     continue
@@ -199,7 +199,7 @@ class PairLoop:
 
     def _is_fork_set_aside(self) -> bool:
         with suppress(OSError):
-            return self._fork is not None and self._files.fork() is None
+            return self._fork is not None and self._is_fork_saved and self._files.fork() is None
         return False
 
     # -- telling others -------------------------------------------------------------------------
@@ -313,7 +313,7 @@ class PairLoop:
                 self._holder, self._is_holder_saved = step.holder, True
             case SaveFork():
                 self._fork = step.fork or self._fork  # a fork applies even if the disk is full
-                self._is_fork_saved = False
+                self._is_fork_saved = step.fork is None
                 self._announce(step.reason)
                 await self._files.save_fork(step.fork)
                 self._fork, self._is_fork_saved = step.fork, True

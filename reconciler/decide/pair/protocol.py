@@ -80,10 +80,11 @@ def follow_setup(view: View) -> Step | None:
         is_damaged = not holder.member and member
         return SaveHolder(Holder(id=view.random, member=member)) if is_damaged else Dissolve()
     if fork is not None and (fork.member != member or not member):
+        if view.is_fork_set_aside:
+            return SaveFork(None)
         if not fork.member and member:  # its file was damaged
             return SaveFork(fork.model_copy(update={"member": member}))
-        # The losing server can read the recovered store, but its mirrors are not given up yet.
-        return SaveFork(None) if view.is_fork_set_aside else None
+        return None  # the loser can read the recovered store before its mirrors are given up
     if (memory.member if memory else "") == member:
         return None
     if not member:

@@ -155,12 +155,13 @@ def why_called_off(view: View, began: Memory, level: int | None) -> str:
         return ""
     if (found := obstacle(view, memory)) is not None:
         return f"{NOT_SENT}: {found[1].text}"
-    if is_about_to_reset(view):
-        return f"{NOT_SENT}: the watchdog of {view.me} is about to reset it"
     if view.orders is None or level not in view.orders.levels:
         return f"{NOT_SENT}: the fence device of {memory.peer} has changed"
-    is_back = view.hears_peer or view.findings.peer is Member.ANSWERS
-    return f"{NOT_SENT}: {memory.peer} is heard again" if is_back else ""
+    if view.hears_peer or view.findings.peer is Member.ANSWERS:
+        return f"{NOT_SENT}: {memory.peer} is heard again"
+    if is_about_to_reset(view):
+        return f"{NOT_SENT}: the watchdog of {view.me} is about to reset it"
+    return ""
 
 
 def not_current_advice(me: str, peer: str) -> Advice:

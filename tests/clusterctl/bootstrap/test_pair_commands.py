@@ -21,7 +21,7 @@ from clusterctl.client.connection import Connection
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.settings import Settings
-from clusterctl.host.layout import Layout, write_file
+from clusterctl.host.layout import BootstrapError, Layout, write_file
 from clusterctl.views.cluster_state import read_run
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.decide.pair.files import Condition, Fork, Holder, Memory, Report
@@ -135,6 +135,13 @@ async def test_only_the_loser_of_a_fork_gives_up_its_mirrors(layout: Layout) -> 
     await pair_remains.files(layout).save_fork(Fork(member="a1", peer="n2", evidence="e"))
     pair_remains.give_up_mirrors(layout)
     assert [path.name for path in layout.state.glob("mirrors/*")] == ["checkpoint-prefix"]
+
+
+async def test_a_forked_server_joins_only_by_discarding_its_store(layout: Layout) -> None:
+    pair_remains.refuse_if_forked(layout)
+    await pair_remains.files(layout).save_fork(Fork(member="a1", peer="n2", evidence="e"))
+    with pytest.raises(BootstrapError, match="--discard-store"):
+        pair_remains.refuse_if_forked(layout)
 
 
 async def test_only_a_fork_allows_a_recovery_despite_a_quorum(
