@@ -34,6 +34,7 @@ from reconciler.decide.servers.membership import (
 )
 from reconciler.decide.servers.neighbours import ALARM_INTERVALS
 from reconciler.decide.servers.pause import is_spared
+from reconciler.decide.servers.spare_vote import is_pair
 from reconciler.decide.servers.store_life import in_doubt
 from reconciler.decide.snapshot import LocalFence, Snapshot, Specs, Stored, StoreMember
 from specs.guid import same_guid
@@ -116,6 +117,8 @@ def needless(snapshot: Snapshot, intent: FenceIntent) -> str:
             return f"{NOT_SENT}: the fence drill of {victim} has ended"
         used = why_in_use(snapshot, victim)
         return f"{NOT_SENT}: {used}" if used else ""
+    if is_pair(snapshot) and intent.covers and _proven_meanwhile(snapshot, intent):
+        return f"{NOT_SENT}: {victim} has been fenced meanwhile"  # and may be booting again
     if is_spared(snapshot, victim):
         return f"{NOT_SENT}: {victim} is not fenced in maintenance mode"
     peer = snapshot.peers.peers.get(victim)

@@ -482,7 +482,11 @@ def _depends(
             (keys.drill(victim), drill.mod_revision),
             (keys.cordon(victim), cordon.mod_revision),
         )
-    return (*_signs_of_life(snapshot, keys, victim), *still_unpaused(snapshot, keys))
+    found = (*_signs_of_life(snapshot, keys, victim), *still_unpaused(snapshot, keys))
+    if not is_pair(snapshot):
+        return found
+    fence = snapshot.fences.get(victim)  # the holder may be storing its own proof right now
+    return (*found, (keys.fence(victim), fence.mod_revision if fence else 0))
 
 
 def _signs_of_life(snapshot: Snapshot, keys: Keys, victim: str) -> tuple[tuple[str, int], ...]:

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from reconciler.decide.fencing.drills import device_digest
+from reconciler.decide.fencing.execution import needless
 from reconciler.decide.local.machine_actions import IN_ORDER, MachineAction, machine_obstacle
 from reconciler.decide.maintenance.rolling import doubts_before
 from reconciler.decide.pair.from_store import orders_of, records_of
@@ -122,3 +123,17 @@ def test_a_final_action_without_a_handover_needs_a_drilled_device(action: Machin
     assert machine_obstacle(scene.snapshot(), action) == ""
     assert machine_obstacle(PairScene().holds("n2").snapshot(), action) == ""
     assert "no majority" in machine_obstacle(scene.holds("n1").snapshot(), action)
+
+
+def test_a_request_to_fence_fails_if_the_holder_stores_its_proof_first() -> None:
+    decision = PairScene().holds("n1").own("n2").silence("n2").challenge("n2").decide()
+    (write,) = [each for each in decision.writes if each.key == KEYS.fence_slot]
+    assert (KEYS.fence("n2"), 0) in write.depends
+
+
+def test_a_fence_is_called_off_if_the_holder_stores_its_proof_afterwards() -> None:
+    """The server may be booting again by then."""
+    scene = PairScene().holds("n1").own("n2").silence("n2").slot("n2")
+    request = scene.snapshot().fence_slot.record
+    assert needless(scene.snapshot(), request) == ""
+    assert "fenced meanwhile" in needless(scene.fenced("n2").snapshot(), request)
