@@ -161,6 +161,8 @@ class Bed:
 
     def on(self, server: str, *argv: str) -> bool:
         """Run a program on a server that runs; False if it failed or the server does not run."""
+        if self.paused(server):  # by the round's other fault; the command would hang until its end
+            return False
         answer = self.cluster.break_("exec", server, "--", *argv, check=False)
         return answer.status == 0
 
