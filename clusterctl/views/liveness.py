@@ -46,17 +46,23 @@ def doubt(server: str, records: StoredRecords) -> str:
         return ""
     challenge = records.challenges.get(server)
     # Nobody hears the survivor of a pair, which answers an old challenge when it boots.
-    is_alone = not deaf and not any(
-        name != server and not is_proven_off(name, records, other.boot_id)
-        for name, other in records.sessions.items()
-    )
-    if challenge is None or is_alone:
+    if challenge is None or (not deaf and _has_outlived(server, challenge.challenger, records)):
         return f"sends no heartbeats that reach {', '.join(deaf)}" if deaf else ""
     answer = records.answers.get(server)
     if answer is None or answer.nonce != challenge.nonce:
         return f"has not yet answered the liveness challenge from {challenge.challenger}"
     return (
         "" if answer.pulse_alive else "answers through the store, but its heartbeat daemon is dead"
+    )
+
+
+def _has_outlived(server: str, challenger: str, records: StoredRecords) -> bool:
+    """Return whether the challenger was fenced, and this server is the only one that runs."""
+    fence = records.fences.get(challenger)
+    is_fenced = fence is not None and any(fence.proof_for(boot) for boot in fence.covers)
+    return is_fenced and all(
+        name == server or is_proven_off(name, records, other.boot_id)
+        for name, other in records.sessions.items()
     )
 
 

@@ -19,6 +19,8 @@ from tests.support.simulator.scenarios import (
 
 
 async def reboot_keeps_what_came_up(cluster: SimCluster) -> None:
+    await all_up(cluster)
+    await asyncio.sleep(2.0)  # until the owner's status is stored
     await stories.quick_restart(cluster)
     known = stories.ownership(cluster).proven or {}
     expect(set(known) == {"a-0", "a-1"}, f"both resources have run before, not only {known}")
