@@ -179,8 +179,7 @@ class LocalWant:
 
     STOP applies to `epoch` and to all earlier epochs. `proven` holds the spec digests of resources
     that have started successfully before. `partial` tells whether the group may run although such a
-    resource fails to start; see `Ownership`. `up_before_boot` is the status's `proven` from before
-    this server rebooted. The new status repeats it, because only the next grant records it.
+    resource fails to start; see `Ownership`.
 
     `cleared` is the id of the group's last `clear` operation; a new id triggers an immediate retry.
     `migrate_to` is the target server of a live migration, or "" if the group has to stop first.
@@ -191,7 +190,6 @@ class LocalWant:
     cause: Cause
     stopped_resources: tuple[str, ...] = ()
     proven: frozenset[str] | None = None
-    up_before_boot: tuple[tuple[str, str], ...] = ()
     partial: bool = False
     cleared: str = ""
     migrate_to: str = ""

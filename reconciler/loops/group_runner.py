@@ -692,7 +692,7 @@ class GroupRunner:
             "start_ms": self.start_ms,
             "stop_ms": self.stop_ms,
             "retries": retries,
-            "proven": dict(self._want.up_before_boot if self._want else ()) | self._start.came_up,
+            "proven": dict(self._start.came_up),
             "stuck": self.stuck,
             "stray_hold": self._gate.hold or None,
             "failover": self._state.failovers.get(self.group),

@@ -12,6 +12,7 @@ from reconciler.decide.local.machine_actions import limit_reached
 from reconciler.decide.records import (
     FencingTest,
     FinalActionTaken,
+    GroupStatus,
     MonitorStatus,
     Phase,
     Record,
@@ -211,7 +212,7 @@ class StatusLoop:
             if status.phase is Phase.OFFLINE and not self._owns(group):
                 continue
             if status.stuck or not self._reset_is_uncounted(group):
-                records[keys.group_status(state.me, group)] = status
+                records[keys.group_status(state.me, group)] = self._with_earlier_boot(status)
         self._texts = {key: self._text(key, record) for key, record in records.items()}
         return {key: text for key, (_, text) in self._texts.items()}
 
@@ -219,6 +220,15 @@ class StatusLoop:
         """Return the record with its JSON. Most records do not change, so their JSON is reused."""
         known = self._texts.get(key)
         return known if known is not None and known[0] is record else (record, record.to_bytes())
+
+    def _with_earlier_boot(self, status: GroupStatus) -> GroupStatus:
+        """Repeat which resources came up before a reboot. Only the next grant records that."""
+        state = self._state
+        owned = state.cache.maps["groups"].get(status.group)
+        before = state.cache.group_status.get((state.me, status.group))
+        if owned is None or before is None or owned.record.boot_id == state.boot_id:
+            return status
+        return status.model_copy(update={"proven": before.proven})
 
     def _reset_is_uncounted(self, group: str) -> bool:
         """Return whether the group's stored status may show a server reset that is not counted yet.

@@ -262,18 +262,10 @@ def _want_owned(
 
     The result includes the group's history, such as which resources have started before.
     """
-    status = snapshot.group_status.get((snapshot.me, group))
-    has_rebooted = record.boot_id != snapshot.boot_id
-    is_of_epoch = status is not None and status.epoch == record.epoch
-    reported = (
-        tuple(sorted(status.proven.items())) if status and is_of_epoch and has_rebooted else ()
-    )
     proven = None if record.proven is None else frozenset(record.proven.values())
     want = _do_owned(snapshot, group, record, local)
     cleared = _cleared(snapshot).get(f"group/{group}", "")
-    return replace(
-        want, proven=proven, up_before_boot=reported, partial=record.partial, cleared=cleared
-    )
+    return replace(want, proven=proven, partial=record.partial, cleared=cleared)
 
 
 @memoized

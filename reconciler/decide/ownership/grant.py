@@ -401,10 +401,13 @@ def proven_resources(snapshot: Snapshot, record: Ownership) -> dict[str, str] | 
     so their active resources are counted with the current spec. None means that nothing is known.
     """
     status = snapshot.group_status.get((record.owner or record.previous_owner or "", record.group))
-    if status is None or status.epoch != record.epoch:
+    # An owner that has rebooted reports epoch 0 until it has stopped the group.
+    is_rebooted = status is not None and status.epoch == 0 and bool(status.proven)
+    if status is None or (status.epoch != record.epoch and not is_rebooted):
         return record.proven
     specified = snapshot.specs.resources_of(record.group)
-    up = (r.name for r in status.resources if r.state == "active" and r.name in specified)
+    seen = () if is_rebooted else status.resources
+    up = (r.name for r in seen if r.state == "active" and r.name in specified)
     found = {name: resource_digest(specified[name]) for name in up} | status.proven
     known = {**(record.proven or {}), **found}
     return {name: digest for name, digest in known.items() if name in specified}
