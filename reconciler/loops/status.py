@@ -228,6 +228,8 @@ class StatusLoop:
         before = state.cache.group_status.get((state.me, status.group))
         if owned is None or before is None or owned.record.boot_id == state.boot_id:
             return status
+        if not self._owns(status.group) or before.epoch not in (0, owned.record.epoch):
+            return status  # it is left over from an earlier time as the owner
         return status.model_copy(update={"proven": before.proven})
 
     def _reset_is_uncounted(self, group: str) -> bool:
