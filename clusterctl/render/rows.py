@@ -4,7 +4,6 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from clusterctl.client.objects import Ref
-from clusterctl.render.instances import roles_cell
 from clusterctl.text.style import Style
 from clusterctl.text.table import clean, since
 from clusterctl.views.cluster_state import ClusterState
@@ -50,10 +49,8 @@ NEEDS: Mapping[str, tuple[str, ...]] = {
 }
 
 
-def headers(cluster: ClusterState, kind: str, *, wide: bool) -> Row:
+def headers(kind: str, *, wide: bool) -> Row:
     short, more = HEADERS[kind]
-    if kind == "Group" and cluster.records.instances_of:
-        short = (*short, "INSTANCES")
     return (*short, *more) if wide else short
 
 
@@ -160,10 +157,8 @@ def _group(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]:
         view.owner or "-",
         since(view.since_wall, cluster.wall),
         str(view.epoch),
-        *([roles_cell(view.instances, style)] if cluster.records.instances_of else []),
     )
-    reasons = (*view.reasons, *(one.problem for one in view.instances if one.needs_attention))
-    return cells, (view.previous_owner or "-", clean(view.cause) or "-", reason_of(reasons))
+    return cells, (view.previous_owner or "-", clean(view.cause) or "-", reason_of(view.reasons))
 
 
 def _resource(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]:
@@ -175,7 +170,7 @@ def _resource(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]
         spec.group if spec else "-",
         style.mark(status["state"])
         + paused_mark(cluster.records, _pause_target(cluster, Ref("Resource", name))),
-        ",".join(status.get("activeOn", [status["server"] or ""])) or "-",
+        status["server"] or "-",
     )
     reason = reason_of((status["reason"],))
     return cells, (status["since"] or "-", str(status["restarts"]), reason)

@@ -3,7 +3,6 @@
 See `pulse.freezing`.
 """
 
-from reconciler.decide.local.rights import frozen_with
 from reconciler.loops.resource_slot import ResourceSlot
 from reconciler.loops.state import AgentState
 from reconciler.ports.driver import Observation
@@ -21,17 +20,12 @@ class GroupFreeze:
     @property
     def is_on(self) -> bool:
         """Whether the group is frozen."""
-        return not self._state.peers.view().frozen.isdisjoint(self._names)
-
-    @property
-    def _names(self) -> tuple[str, ...]:
-        return frozen_with(self._state.specs, self._group)
+        return self._group in self._state.peers.view().frozen
 
     @property
     def thawed_at(self) -> float:
         """The time at which the group's frozen processes were last resumed."""
-        thawed = self._state.peers.view().thawed_at
-        return max(thawed.get(name, float("-inf")) for name in self._names)
+        return self._state.peers.view().thawed_at.get(self._group, float("-inf"))
 
     async def until_thawed(self) -> None:
         while self.is_on:
@@ -46,7 +40,7 @@ class GroupFreeze:
             await self.until_thawed()
             began, stalls = self._state.clock.now(), self._state.stalls()
             observation = await slot.observe()
-            frozen = any(self._state.peers.view().was_frozen(began, name) for name in self._names)
+            frozen = self._state.peers.view().was_frozen(began, self._group)
             if not frozen and self._state.stalls() == stalls:
                 return observation
             # The next check must begin after the thaw; an immediate one would be discarded
@@ -60,5 +54,5 @@ class GroupFreeze:
         """
         until = self._state.clock.now() + END_S
         while self.is_on and self._state.clock.now() < until:
-            self._state.peers.end_frozen(self._names)
+            self._state.peers.end_frozen((self._group,))
             await self._state.clock.sleep(POLL_S)

@@ -9,7 +9,6 @@ from typing import Protocol
 
 from reconciler.mirror.header import Header
 from reconciler.ports.driver import Permit
-from reconciler.ports.raw_devices import RawDevices
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,7 +18,6 @@ class Claim:
     The record is saved before the disk is first used, and deleted once the disk is confirmed to be
     released. `directory` is the mount point, or "" without a file system. `node` is the device node
     that the disk's name resolved to when the resource took the disk, or "" until then.
-    `raw` means that the disk is offered as a raw device, which versions up to 0.2.0 did not do.
     """
 
     epoch: int
@@ -27,7 +25,6 @@ class Claim:
     directory: str
     reserved: bool
     node: str = ""
-    raw: bool = False
 
     @property
     def is_device(self) -> bool:
@@ -42,8 +39,7 @@ class DiskView:
     `uses` are the reasons why it must not be used here. `taken` means that it is open exclusively,
     for example by a mounted file system in any mount namespace. `foreign` are processes of other
     mount namespaces in which it is mounted. `mounts` counts the mounts since the last full check
-    (ext4). `content` are those of `uses` that only describe what is stored on the disk, which does
-    not matter without a file system.
+    (ext4).
     """
 
     node: str
@@ -52,7 +48,6 @@ class DiskView:
     paths: int = 1
     mounts: int | None = None
     foreign: tuple[int, ...] = ()
-    content: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,11 +70,6 @@ class Disks(Protocol):
     Every call returns in bounded time, even with a dead disk. Calls may raise `HostError` or
     `PermitExpired`.
     """
-
-    @property
-    def raw(self) -> RawDevices:
-        """The devices of disks without a file system, whether shared or mirrored."""
-        ...
 
     def claims(self) -> Mapping[str, Claim]:
         """Return the records of the disks in use here, by resource. They survive agent restarts."""

@@ -25,7 +25,7 @@ class AgentCall:
     `agent` is PROVIDER:NAME. Secrets among the parameters are read when the action starts. `more`
     holds additional environment variables. `timeout_s` is also passed to the resource agent. Only a
     limited number of read-only actions run at once, and the rest are queued; an `urgent` action
-    skips that queue. `supervisor` names the process supervisor for `start`, if not `resource`.
+    skips that queue.
     """
 
     agent: str
@@ -35,7 +35,6 @@ class AgentCall:
     parameters: Mapping[str, str | SecretSource] = field(default_factory=dict)
     more: Mapping[str, str] = field(default_factory=dict)
     urgent: bool = False
-    supervisor: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +73,7 @@ class ResourceAgents(Protocol):
         ...
 
     async def start(self, call: AgentCall, permit: Permit) -> None:
-        """Run an OCF action, usually `start`, under a supervisor that adopts its daemons."""
+        """Run the OCF `start` action under a supervisor process, which adopts any daemons."""
         ...
 
     async def run(self, call: AgentCall) -> Sample:

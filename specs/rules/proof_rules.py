@@ -6,7 +6,6 @@ from enum import Enum, auto
 from specs.cluster import ClusterSpec
 from specs.errors import SpecProblem
 from specs.group import GroupSpec
-from specs.instances import ONCE, PRIMARY_REPLICA
 from specs.loading.yaml_text import Path
 from specs.resource import Resource
 from specs.spec_set import LoadedObject, ObjectRef, SpecSet
@@ -118,16 +117,12 @@ def why_no_pair(specs: SpecSet) -> str:
     return ""
 
 
-def _has_one_writer(resource: Resource) -> bool:
-    return resource.spec.one_writer and resource.spec.runs in (ONCE, PRIMARY_REPLICA)
-
-
 def unguarded(resources: Iterable[Resource]) -> list[str]:
     """Return the resources that would accept the writes of a replaced owner."""
     return [
         one.metadata.name
         for one in resources
-        if _has_one_writer(one) or ((mirror := one.spec.mirror()) and mirror.asynchronous)
+        if one.spec.one_writer or ((mirror := one.spec.mirror()) and mirror.asynchronous)
     ]
 
 
@@ -145,7 +140,7 @@ def _check_proof_none(
     specs: SpecSet, name: str, item: LoadedObject, spec: GroupSpec
 ) -> Iterator[SpecProblem]:
     path: Path = ("spec", "proofs", spec.proofs.index("none"))
-    exposed = [r.metadata.name for r in specs.resources_of(name) if _has_one_writer(r)]
+    exposed = [r.metadata.name for r in specs.resources_of(name) if r.spec.one_writer]
     if exposed:
         message = f"'none' would let two servers write to {', '.join(exposed)} and damage the data"
         yield item.problem(path, message, "E0502")

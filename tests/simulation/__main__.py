@@ -1,7 +1,6 @@
 """`python -m tests.simulation --seeds 0:200 [--jobs 2] [--resume FILE]`, or `--seed 17` with
 `--trace` or `--shrink`. `--size 5` fixes the number of servers; else the seed chooses. `--size 2`
-plays pairs. `--roles` adds a resource with instances. `--without` takes out a guard of the product,
-to see what notices."""
+plays pairs. `--without` takes out a guard of the product, to see what notices."""
 
 import argparse
 import contextlib
@@ -52,11 +51,11 @@ def commit() -> str:
     return found.stdout.strip()
 
 
-def play_one(tree: str, missing: str, work: tuple[int, int], *, roles: bool = False) -> Finished:
+def play_one(tree: str, missing: str, work: tuple[int, int]) -> Finished:
     """A fault of the simulator itself is a failed seed too, and ends no long run."""
     seed, servers = work
     try:
-        outcome = run_seed(seed, servers, roles=roles)
+        outcome = run_seed(seed, servers)
     except Exception as error:  # noqa: BLE001 - whatever it is, it has a seed
         outcome = Outcome(seed, f"the simulator broke: {error!r}", (traceback.format_exc(),))
     if outcome.violation is not None:
@@ -73,9 +72,9 @@ def _begin_worker(parent_gone: int = signal.SIGKILL) -> None:
 
 
 def _run_many(
-    work: list[tuple[int, int]], jobs: int, tree: str, missing: str, *, roles: bool = False
+    work: list[tuple[int, int]], jobs: int, tree: str, missing: str
 ) -> Iterator[Finished]:
-    play = partial(play_one, tree, missing, roles=roles)
+    play = partial(play_one, tree, missing)
     if jobs == 1:
         gc.freeze()
         yield from map(play, work)
@@ -93,7 +92,7 @@ class Run:
 
     def __init__(self, options: argparse.Namespace) -> None:
         self.tree, self.without, self.jobs = commit(), options.without or "", options.jobs
-        self.roles, seeds = options.roles, range(*options.seeds)
+        seeds = range(*options.seeds)
         self.all = [(seed, options.size or size_of(seed)) for seed in seeds]
         self.progress = Progress(options.resume, self.without)
         self.work = [found for found in self.all if found not in self.progress.done]
@@ -106,9 +105,7 @@ class Run:
             print(f"{len(self.all) - len(self.work)} seeds were run before (at {known})")
         ended = False
         try:
-            for finished in _run_many(
-                self.work, self.jobs, self.tree, self.without, roles=self.roles
-            ):
+            for finished in _run_many(self.work, self.jobs, self.tree, self.without):
                 self._add(finished)
             ended = True
         except KeyboardInterrupt:
@@ -133,7 +130,6 @@ class Run:
     def _tell_failure(self, finished: Finished) -> None:
         seed, servers = finished.seed, finished.servers
         again = f"{shlex.quote(sys.executable)} -m tests.simulation --seed {seed} --size {servers}"
-        again += " --roles" if self.roles else ""
         if self.without:
             again += f" --without {shlex.quote(self.without)}"
         print(f"seed {seed} ({servers} servers) at {self.tree}: {finished.violation}")
@@ -151,10 +147,10 @@ class Run:
 def one(options: argparse.Namespace) -> int:
     seed, servers = options.seed, options.size or size_of(options.seed)
     if options.shrink:
-        faults, outcome = shrink(seed, servers, roles=options.roles)
+        faults, outcome = shrink(seed, servers)
         print("\n".join(str(fault) for fault in faults))
     else:
-        outcome = run_seed(seed, servers, roles=options.roles)
+        outcome = run_seed(seed, servers)
     if options.trace:
         print("\n".join(outcome.trace))
     print(f"seed {seed} ({servers} servers): {outcome.violation or 'ok'}")
@@ -187,7 +183,6 @@ def _options() -> argparse.Namespace:
     parser.add_argument(
         "--size", type=_positive, help="servers (2: a pair); else the seed chooses 3 or 5"
     )
-    parser.add_argument("--roles", action="store_true", help="add a resource with instances")
     parser.add_argument("--trace", action="store_true", help="print what happened")
     parser.add_argument("--shrink", action="store_true", help="leave out what is not needed")
     parser.add_argument("--jobs", type=_positive, default=2)
@@ -198,8 +193,6 @@ def _options() -> argparse.Namespace:
     options = parser.parse_args()
     if options.seed is None and (options.trace or options.shrink):
         parser.error("--trace and --shrink need a --seed")
-    if options.roles and options.resume:
-        parser.error("--resume records only seeds without --roles")
     return options
 
 

@@ -43,8 +43,7 @@ def _is_needed(records: StoredRecords, server: str, stopping: set[str]) -> bool:
     vote for the store's quorum.
     """
     leaving = {name for name, cordon in records.cordons.items() if cordon.ending_boot}
-    held = (group for group, owned in records.groups.items() if owned.owner == server)
-    owns = any(not _is_released(records, group) for group in held)  # instances, too
+    owns = any(not _is_released(records, group) for group in records.groups_on.get(server, ()))
     if owns or records.pending_operations(f"server/{server}") or stopping & leaving:
         return True
     found = handover(server, records.spare, records.pair, records.sessions, records.cordons)

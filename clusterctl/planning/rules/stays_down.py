@@ -17,7 +17,6 @@ from reconciler.decide.ownership.placement import Placing, candidates
 from reconciler.decide.records import Wanted
 from reconciler.decide.records.readiness import ServerReadiness
 from reconciler.decide.snapshot import Snapshot, Specs
-from specs.instances import instance_name, is_instance
 
 STAYS_DOWN = "stays-down"
 
@@ -33,19 +32,16 @@ def check_stays_down(change: Change) -> Iterator[Hold]:
         return
     present = _with_reports(records, records.server_readiness)
     future = _with_reports(records, reports_after(proposal, records, change.survey))
-    stopping = {one.group: one for one in change.effects if one.stops_on and not one.servers}
+    stopping = {one.group: one for one in change.effects if one.stops_on}
     for group in sorted(old.groups.keys() & new.groups.keys() & records.groups.keys()):
         owned, stop = records.groups[group], stopping.get(group)
-        if owned.owner is None or owned.wanted is Wanted.OFFLINE or is_instance(group):
+        if owned.owner is None or owned.wanted is Wanted.OFFLINE:
             continue
         if stop and not (stop.starts_on or stop.resources or stop.kind is ImpactKind.UNKNOWN):
             yield Hold(STAYS_DOWN, f"group/{group}", f"group/{group} stays down: {stop.text}")
             continue
         restarts = bool(stop and stop.starts_on)
-        is_changed = any(
-            old.resources_of(name) != new.resources_of(name)
-            for name in (group, instance_name(group, owned.owner))
-        )
+        is_changed = old.resources_of(group) != new.resources_of(group)
         if not (restarts or is_changed or old.servers_of(group) != new.servers_of(group)):
             continue
         if not restarts and all(_obstacles(before, present, group).values()):
@@ -71,7 +67,7 @@ def _successors(records: StoredRecords, old: Specs, new: Specs) -> list[str]:
         for name, resource in specs.resources_of(group).items():
             yield from (name, *resource.spec.addresses(), *(u.name for u in resource.spec.uses()))
 
-    added = sorted(name for name in new.groups.keys() - old.groups.keys() if not is_instance(name))
+    added = sorted(new.groups.keys() - old.groups.keys())
     running = (group for group, owned in records.groups.items() if owned.owner and added)
     in_use = {one for group in running for one in belongings(old, group)}
     return [group for group in added if not in_use.isdisjoint(belongings(new, group))]
@@ -109,7 +105,7 @@ def _obstacles(snapshot: Snapshot, records: StoredRecords, group: str) -> dict[s
     return {
         one.server: missing.get(one.server)
         or ("" if one.eligible or one.server == owner else one.reason)
-        for one in candidates(snapshot, group, Placing(by_operator=True, instances=False))
+        for one in candidates(snapshot, group, Placing(by_operator=True))
     }
 
 

@@ -18,7 +18,6 @@ from reconciler.decide.records import (
     Ownership,
     Verdict,
 )
-from reconciler.decide.roles.derived import with_instances
 from reconciler.decide.snapshot import (
     OwnSession,
     Snapshot,
@@ -79,7 +78,7 @@ class Scene(Given):
             wall=self.wall,
             me=self.me,
             boot_id=boot(self.me),
-            specs=with_instances(specs),
+            specs=specs,
             peers=PeersView(taken_at=self.now, peers=dict(self.peers), **self.pulse),
             own_session=self.own_session,
             fresh_at=self.now,
