@@ -74,6 +74,6 @@ def test_a_pair_gains_and_loses_a_witness(servers: InstalledServers, package: Pa
         walk.on("n3", f"systemctl disable --now {WITNESS_UNITS}")
         eventually(lambda: pair_state(walk) == "protected", "the two are a pair again")
         assert answer(servers) == "n1"
-    except BaseException:
+    except BaseException:  # print the journals, also after an interrupt, and raise again
         servers.tell_journals()
         raise
