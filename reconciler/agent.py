@@ -98,6 +98,7 @@ from reconciler.vocabulary import vocabulary_id
 from specs.building import build_models
 from specs.document import Model
 from specs.errors import SpecErrors
+from specs.instances import plain_name
 from specs.loading.load import SpecSet
 from specs.monitor import Monitor
 from specs.program import DEFAULT_PATH
@@ -239,7 +240,8 @@ class Agent:
                 tasks.create_task(LogsLoop(self.state, reader).run())
                 tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.describe).run())
                 tasks.create_task(PortTestLoop(self.state, port_state).run())
-                tasks.create_task(CrmTools(self.state, self.host.agents.tools_socket).run())
+                tools = CrmTools(self.state, self.host.agents.tools_socket, self.loops.roles.fail)
+                tasks.create_task(tools.run())
                 tasks.create_task(LinkLoop(self.state, self.host.network).run())
                 tasks.create_task(self.strays.run())
                 tasks.create_task(IncidentLoop(self.state).run())
@@ -335,7 +337,7 @@ class Agent:
         if not isinstance(resource.spec, ResourceType):
             return StartCheck()
         applied = self.state.specs.resources.values() if self.state.specs else ()
-        group = (one.spec for one in applied if one.spec.group == resource.spec.group)
+        group = (one.spec for one in applied if one.spec.group == plain_name(resource.spec.group))
         addresses = tuple(address for spec in group for address in spec.used_addresses())
         place = replace(self._place(resource), mount_points=mount_points, group_addresses=addresses)
         return await resource.spec.readiness(place)
@@ -372,6 +374,7 @@ class Agent:
             servers=lambda: self._addresses(resource.spec.group),
             server_groups=self._server_groups,
             stall_tolerance=self._stall_tolerance,
+            siblings=lambda: self.loops.roles.siblings(resource),
             elsewhere=lambda: elsewhere(
                 self.state.snapshot(), resource.metadata.name, resource.spec
             ),
@@ -382,9 +385,10 @@ class Agent:
             ),
             jobs=StoreJobRecords(self.state),
             other_groups_units=lambda: {
-                other.spec.system_unit: other.spec.group
+                other.spec.system_unit: plain_name(other.spec.group)
                 for other in (self.state.specs.resources.values() if self.state.specs else ())
-                if other.spec.system_unit and other.spec.group != resource.spec.group
+                if other.spec.system_unit
+                and plain_name(other.spec.group) != plain_name(resource.spec.group)
             },
         )
 

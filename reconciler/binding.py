@@ -7,12 +7,16 @@ import asyncio
 from collections.abc import Callable
 from signal import SIGKILL, SIGTERM
 
+from reconciler.decide.records.roles import InstanceRole
 from reconciler.patience import awake_timeout, limited
-from reconciler.plugin import Place, ResourceType
+from reconciler.plugin import Place, PromotableType, ResourceType
 from reconciler.ports.disks import Claim
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
 from reconciler.ports.host import DiskGone, Host, HostError, StopPlan
 from reconciler.ports.processes import Footprint
+from reconciler.ports.roles import RoleTiming
+from reconciler.ports.volumes import UNMOUNT_LIMIT_S
+from specs.instances import PROMOTABLE, action_names
 from specs.resource import STANDBY_SUFFIX, Resource
 
 GIVE_UP_TIMEOUT_S = 6.0
@@ -146,7 +150,8 @@ class BoundDriver:
             if (await leftovers(host)).get(name, 0) > epoch:
                 return
             await host.processes.end(outside, SIGKILL, 0.0)
-            await host.runners.kill(name, epoch)
+            for supervisor in (*action_names(name, host.runners.names()), name):
+                await host.runners.kill(supervisor, epoch)
             if (started := host.units.claims().get(name)) is not None and started.epoch <= epoch:
                 await host.units.stop(started.unit, 0.0)
             if (machine := domains.claims().get(name)) is not None and machine.epoch <= epoch:
@@ -240,6 +245,24 @@ class BoundDriver:
             )
 
 
+class PromotableDriver(BoundDriver):
+    """The `ports.roles.Promotes` of one instance."""
+
+    spec: PromotableType
+
+    async def role_timing(self) -> RoleTiming:
+        return await self.spec.role_timing(self.place)
+
+    async def check_role(self, permit: Permit, *, periodic: bool) -> InstanceRole:
+        return await self.spec.check_role(self.place, permit, periodic=periodic)
+
+    async def run_action(self, action: str, permit: Permit) -> None:
+        try:
+            await self.spec.run_action(self.place, action, permit)
+        except HostError as error:
+            raise ResourceError(str(error), output=error.output) from error
+
+
 def _retrieve_exception(task: "asyncio.Task[None]") -> None:
     """Retrieve a task's exception, so that asyncio does not log it as never retrieved."""
     if not task.cancelled():
@@ -304,6 +327,8 @@ def bind(resource: Resource, place: Place) -> BoundDriver:
     """
     if not isinstance(resource.spec, ResourceType):
         raise TypeError(f"resource {resource.metadata.name} has no driver: {resource.spec.type}")
+    if isinstance(resource.spec, PromotableType) and resource.spec.runs in PROMOTABLE:
+        return PromotableDriver(resource.spec, place)
     return BoundDriver(resource.spec, place)
 
 
@@ -314,6 +339,7 @@ async def leftovers(host: Host) -> dict[str, int]:
     engines can only be found by name.
     """
     found = {held.owner: held.epoch or 0 for held in await host.network.addresses() if held.owner}
+    found.update((name, raw[0].epoch) for name, raw in host.disks.raw.all().items())
     found.update((name, claim.epoch) for name, claim in host.disks.claims().items())
     found.update((name, claim.epoch) for name, claim in host.units.claims().items())
     domains = host.virtual_machines.domains
@@ -331,7 +357,8 @@ async def clear(host: Host, name: str, epoch: int) -> None:
     engine is terminated, and addresses are removed. Raises `HostError` if any of that fails.
     """
     await _end_claim(host, name, epoch)
-    await host.runners.stop(name, epoch, StopPlan())
+    for supervisor in (*action_names(name, host.runners.names()), name):
+        await host.runners.stop(supervisor, epoch, StopPlan())
     if name not in host.runners.names():
         outside = await host.processes.remaining(name, Footprint())
         await host.processes.end(outside, SIGTERM, UNIT_GRACE_S)
@@ -344,6 +371,7 @@ async def clear(host: Host, name: str, epoch: int) -> None:
     if (machine := domains.claims().get(name)) is not None and machine.epoch <= epoch:
         await domains.end(machine.domain, UNIT_GRACE_S)
         domains.disclaim(name)
+    await _withdraw_devices(host, name, epoch)
     claim = host.disks.claims().get(name)
     if claim is not None and claim.epoch <= epoch:
         if claim.directory:
@@ -383,6 +411,15 @@ async def _end_claim(host: Host, name: str, epoch: int) -> None:
     await host.claims.drop(name)
 
 
+async def _withdraw_devices(host: Host, name: str, epoch: int) -> None:
+    """Take back the raw devices of a disk while its mirror engine can still write back."""
+    for device in host.disks.raw.all().get(name, ()):
+        if device.epoch <= epoch:
+            for mount in await host.volumes.mounts_of(device.node) if device.usable else ():
+                await host.volumes.unmount(mount.directory, UNMOUNT_GRACE_S)
+            await host.disks.raw.withdraw(name, device.volume, UNMOUNT_GRACE_S, UNMOUNT_LIMIT_S)
+
+
 async def _served_since(host: Host, mirror: str) -> int | None:
     """Return the epoch at which this server became the mirror's primary; None if it is not."""
     view = await host.mirrors.view(mirror)
@@ -393,6 +430,8 @@ async def _require_free(host: Host, claim: Claim) -> None:
     """Raise `HostError` if the disk is in use, or if that is unknown."""
     if claim.directory:
         await host.volumes.release(claim.node or claim.device, (claim.directory,), UNMOUNT_GRACE_S)
+    elif claim.raw and claim.node:
+        await host.disks.raw.end_writers(claim.node, UNMOUNT_GRACE_S, UNMOUNT_LIMIT_S)
     if not claim.is_device:
         await host.volumes.until_free(claim.device)
         return

@@ -23,6 +23,7 @@ from reconciler.decide.local.circumstances import Circumstances
 from reconciler.decide.local.elsewhere import Elsewhere
 from reconciler.decide.records import MonitorStatus
 from reconciler.decide.records.readiness import Lack, LackCode, ReadinessWarning
+from reconciler.decide.records.roles import InstanceRole
 from reconciler.extensions import Extension, load_extensions
 from reconciler.ports.claims import ResourceClaim
 from reconciler.ports.clock import Clock
@@ -35,6 +36,7 @@ from reconciler.ports.jobs import JobRecords
 from reconciler.ports.mirrors import MirrorRecords, NoRecords
 from reconciler.ports.power import FenceDevice, FenceError, PowerOffReport, PowerState, SelfTest
 from reconciler.ports.probes import Probes, ProbeUnavailable, Sample
+from reconciler.ports.roles import RoleTiming, Siblings
 from reconciler.ports.strays import Stray
 from reconciler.secret_source import SecretSource, SecretUnavailable
 from specs.declaration import field, group_field, live_field, monitor_field, resource_field
@@ -158,6 +160,8 @@ class ResourceContext:
     group_addresses: tuple[str, ...] = ()
     """The floating addresses of the resource's group, for use in `readiness`."""
     stall_tolerance: Callable[[], float] = float
+    siblings: Callable[[], Siblings] = Siblings
+    """Describes the other instances of a resource that runs on every server."""
 
     async def look_for(self, *needs: Need) -> StartCheck:
         """Check a resource's prerequisites on this server, for `readiness`. A path on a disk that
@@ -404,6 +408,28 @@ class ResourceType(_Typed, ResourceSpec):
         This runs from `activate` until `deactivate`. It must do nothing while the permit is
         invalid.
         """
+
+
+class PromotableType(ResourceType):
+    """The base class of resource types with roles; see `ports.roles.Promotes`."""
+
+    @property
+    def has_roles(self) -> bool:
+        return True
+
+    @abstractmethod
+    async def role_timing(self, place: ResourceContext) -> RoleTiming:
+        """Return how often to monitor, and how long a notification may take. Never raises."""
+
+    @abstractmethod
+    async def check_role(
+        self, place: ResourceContext, permit: Permit, *, periodic: bool
+    ) -> InstanceRole:
+        """Run the monitor now, and return the instance's role."""
+
+    @abstractmethod
+    async def run_action(self, place: ResourceContext, action: str, permit: Permit) -> None:
+        """Run `promote`, `demote` or `notify`, within its own timeout."""
 
 
 class FenceType(_Typed):

@@ -7,11 +7,16 @@ from pydantic import AfterValidator, Field, model_validator
 
 from specs.declaration import group_field, live_field
 from specs.document import Document, Model
+from specs.placement import PlacementRule
 from specs.scalars import Duration, Name
 from specs.server_group import NameList, listed_once
 
 ProofName = Literal["released", "fenced", "expired", "confirmed", "none"]
 _ASK_FOR_S = 300.0
+_WHEN_STOPPED = (
+    "What happens when the other group stops, moves or fails. keep: this group keeps running; "
+    "stop: it stops too, and starts only while the other group is online."
+)
 
 
 class FailoverSpec(Model):
@@ -104,6 +109,12 @@ class PlaceSpec(OtherGroup):
     )
 
 
+class WithSpec(PlaceSpec):
+    """A colocation constraint with another group."""
+
+    when_stopped: Literal["keep", "stop"] = live_field(_WHEN_STOPPED, default="keep")
+
+
 class AfterSpec(OtherGroup):
     """Another group that must be online before this one starts."""
 
@@ -115,6 +126,7 @@ class AfterSpec(OtherGroup):
         "is shown as blocked and keeps waiting.",
         default="start",
     )
+    when_stopped: Literal["keep", "stop"] = live_field(_WHEN_STOPPED, default="keep")
 
 
 class StopAfterSpec(OtherGroup):
@@ -169,12 +181,26 @@ class GroupSpec(Model):
         default="none",
         example="prefer",
     )
-    with_groups: Annotated[tuple[PlaceSpec, ...], AfterValidator(_named_once)] = live_field(
+    with_groups: Annotated[tuple[WithSpec, ...], AfterValidator(_named_once)] = live_field(
         "Colocation: this group runs on the same server as these groups while they run. It "
         "follows them when they move; they never move because of it.",
         default=(),
         key="with",
         example=[{"group": "db"}],
+        default_text="none",
+    )
+    with_instance: Annotated[tuple[OtherGroup, ...], AfterValidator(_named_once)] = live_field(
+        "Groups with resources that run on every server. This group runs only on a server where "
+        "their instance is healthy, and moves when it fails.",
+        default=(),
+        example=[{"group": "proxy"}],
+        default_text="none",
+    )
+    placement: tuple[PlacementRule, ...] = live_field(
+        "Rules that select servers by their labels, or by attributes that resource agents set.",
+        default=(),
+        max_length=32,
+        example=[{"label": "zone", "values": ["a"], "rule": "prefer"}],
         default_text="none",
     )
     apart: Annotated[tuple[PlaceSpec, ...], AfterValidator(_named_once)] = live_field(
@@ -186,8 +212,8 @@ class GroupSpec(Model):
         default_text="none",
     )
     after: Annotated[tuple[AfterSpec, ...], AfterValidator(_named_once)] = live_field(
-        "Groups that must be online, on any server, before this one starts. This group keeps "
-        "running if they stop later.",
+        "Groups that must be online, on any server, before this one starts. By default, this "
+        "group keeps running if they stop later.",
         default=(),
         example=[{"group": "db"}],
         default_text="none",
@@ -255,10 +281,17 @@ class GroupSpec(Model):
             raise ValueError("give either servers or serverGroups, not both")
         return self
 
+    @property
+    def stops_with(self) -> tuple[str, ...]:
+        """The groups without which this group must not run."""
+        entries: tuple[WithSpec | AfterSpec, ...] = (*self.with_groups, *self.after)
+        return tuple(dict.fromkeys(e.group for e in entries if e.when_stopped == "stop"))
+
     def others(self) -> Iterator[tuple[str, int, OtherGroup]]:
         """Yield (field, list index, entry) for each relation of this group to another group."""
         lists: tuple[tuple[str, tuple[OtherGroup, ...]], ...] = (
             ("with", self.with_groups),
+            ("withInstance", self.with_instance),
             ("apart", self.apart),
             ("after", self.after),
             ("stopAfter", self.stop_after),

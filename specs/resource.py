@@ -11,6 +11,7 @@ from pydantic import Field, SerializeAsAny
 
 from specs.declaration import group_field, live_field, resource_field
 from specs.document import Document, Model
+from specs.instances import ONCE, Runs
 from specs.loading.yaml_text import Path
 from specs.scalars import Duration, Name
 from specs.server_group import NameList
@@ -109,6 +110,14 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
         "Type of the resource; it determines which other fields are available.",
         example="floating-ip",
     )
+    runs: Runs = resource_field(
+        "Where the resource runs. once: on the group's owner; everywhere: on each server of the "
+        "group; primary-replica: on each server, and promoted on the owner; all-primary: on each "
+        "server, and promoted wherever its agent allows it. Services, applications, scripts, NAS "
+        "mounts and OCF agents can run everywhere; only OCF agents have roles.",
+        default=ONCE,
+        example="once",
+    )
     depends_on: NameList | None = live_field(
         "Resources of the same group that must start first. This replaces the default order by "
         "type; an empty list means no dependencies.",
@@ -138,6 +147,18 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
         """
         pause_s = 0.0 if self.drift_policy == "correct" else math.inf
         return DriftRule(pause_s, f"driftPolicy: {self.drift_policy}")
+
+    def why_only_once(self) -> str:
+        """Explain why the resource cannot run on several servers at once; "" if it can.
+
+        Resource types that can run everywhere override this.
+        """
+        return f"the type {self.type} runs only on the group's owner"
+
+    @property
+    def has_roles(self) -> bool:
+        """Return whether the type can promote and demote an instance."""
+        return False
 
     @property
     def why_type_is_unusable(self) -> str:
@@ -212,6 +233,10 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
 
         Resource types that use disks or directories override this.
         """
+        return ()
+
+    def raw_volumes(self) -> tuple[str, ...]:
+        """Return the names of the volumes without a file system; "" stands for a whole disk."""
         return ()
 
     def restores(self, path: str) -> bool:  # noqa: ARG002

@@ -10,6 +10,7 @@ from typing import Any
 from clusterctl.views.cluster_state import ClusterState
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import EventRecord
+from specs.instances import plain_name
 from specs.spec_set import SpecSet
 
 _SHARED_KINDS = ("cluster", "server", "servergroup")
@@ -28,7 +29,7 @@ _SHARED_EVENTS = ("fence_", "server_", "peer_")
 
 def group_of(specs: SpecSet | None, target: str) -> str | None:
     """Return the group of `group/NAME`, `resource/NAME` or `monitor/NAME`, if there is one."""
-    kind, _, name = target.partition("/")
+    kind, _, name = plain_name(target).partition("/")
     if kind == "group":
         return name
     if specs is not None and kind == "resource" and name in specs.resources:
@@ -53,6 +54,13 @@ def visible_state(cluster: ClusterState, groups: Collection[str]) -> ClusterStat
     def sees(target: str) -> bool:
         return is_visible(specs, target, groups)
 
+    def scores(attributes: dict[str, str]) -> dict[str, str]:
+        return {
+            name: value
+            for name, value in attributes.items()
+            if name.startswith("master-") and sees(f"resource/{name.removeprefix('master-')}")
+        }
+
     kept: dict[str, Any] = {area: getattr(records, area) for area in _SHARED_RECORDS}
     for kind, areas in _RECORDS_BY_NAME.items():
         for area in areas:
@@ -67,6 +75,10 @@ def visible_state(cluster: ClusterState, groups: Collection[str]) -> ClusterStat
             for key, record in getattr(records, area).items()
             if sees(subject_of(records, record.target))
         }
+    kept["attributes"] = {
+        place: one.model_copy(update={"kept": scores(one.kept), "passing": scores(one.passing)})
+        for place, one in records.attributes.items()
+    }
     objects = {name: item for name, item in cluster.stored.objects.items() if sees(name)}
     return ClusterState(
         replace(cluster.stored, objects=objects),

@@ -7,6 +7,7 @@ from clusterctl.forecast.model import Model as ClusterModel
 from clusterctl.forecast.scenario import START, Faults, Subject
 from reconciler.decide.records import Operation, OperationKind, OperationPhase
 from reconciler.loops.start_order import wanted
+from specs.instances import is_instance
 
 
 def forecast(subject: Subject, operation: Operation) -> ActionPlan:
@@ -24,7 +25,7 @@ def forecast(subject: Subject, operation: Operation) -> ActionPlan:
     except Failure as error:
         return ActionPlan(notes=(f"the effects are unknown: {error.message}",), is_known=False)
     runs, effects = after.running(), []
-    for group in sorted(subject.specs.groups):
+    for group in sorted(name for name in subject.specs.groups if not is_instance(name)):
         if runs.get(group) in (anyway.get(group), ran.get(group)):
             continue
         if runs.get(group) == later.get(group) and operation.target != f"group/{group}":
@@ -51,6 +52,8 @@ def forecast(subject: Subject, operation: Operation) -> ActionPlan:
 
 def _of_resource(subject: Subject, operation: Operation) -> list[str]:
     name = operation.target.removeprefix("resource/")
+    if name not in subject.specs.resources:
+        return []  # it runs on every server, and only with its group
     group = subject.specs.resources[name].spec.group
     owned = subject.records.groups.get(group) if subject.records else None
     stopped = set(owned.stopped_resources if owned else ())

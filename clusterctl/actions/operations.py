@@ -25,6 +25,7 @@ from reconciler.decide.records import (
 from reconciler.decide.ulid import RANDOM_BYTES, ulid
 from reconciler.ports.store import Put, Transaction, Unavailable, Unchanged, WatchBatch
 from specs.errors import nearest
+from specs.instances import is_instance
 
 DEFAULT_WAIT_S = 120.0
 TELL_AFTER_S = 5.0
@@ -146,7 +147,7 @@ async def require(connection: Connection, ref: Ref) -> None:
 
 async def _is_derived(connection: Connection, ref: Ref) -> bool:
     """Return whether the cluster generated this group for the secondary of a hybrid disk."""
-    if ref.kind != "Group":
+    if ref.kind != "Group" or is_instance(ref.name):
         return False
     found = await connection.store.get(
         connection.keys.group(ref.name), timeout_s=connection.settings.timeout_s

@@ -23,6 +23,7 @@ from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.start_order import wanted
 from reconciler.ports.store import StoreError
 from specs.catalogue import TypeCatalogue
+from specs.instances import ONCE
 from specs.spec_set import KINDS
 
 
@@ -42,7 +43,10 @@ async def restart(
     if ref.kind not in ("Group", "Resource"):
         raise UsageError(f"restart takes group/NAME or resource/NAME, not {ref.short}")
     await require(connection, ref)
-    owner = _restartable_on(await read_cluster_state(connection, KINDS, types), ref, preempt)
+    cluster = await read_cluster_state(connection, KINDS, types)
+    owner = _restartable_on(cluster, ref, preempt)
+    instances = cluster.group(ref.name).instances if ref.kind == "Group" else ()
+    others = (one.server for one in instances if one.expected and one.server != owner)
     start = f"clusterctl start {ref.short}"
 
     async def step(kind: OperationKind, state: str, to: str | None = None) -> Operation:
@@ -56,7 +60,7 @@ async def restart(
             text = f"{cause.message}\nthe restart is incomplete: {ref.short} {state}"
             raise Failure(text, cause.code, start) from None
 
-    note(f"stopping {ref.short} on {owner}")
+    note(f"stopping {ref.short} on {', '.join((owner, *others))}")
     stopping = "may be stopping or stopped, and will not be started again automatically"
     stopped = await step(OperationKind.STOP, stopping)
     if stopped.phase is not OperationPhase.DONE:
@@ -80,7 +84,14 @@ def _restartable_on(cluster: ClusterState, ref: Ref, preempt: bool) -> str:
     """
     records, group = cluster.records, ref.name
     if ref.kind == "Resource" and cluster.specs is not None:
-        group = cluster.specs.resources[ref.name].spec.group
+        spec = cluster.specs.resources[ref.name].spec
+        group = spec.group
+        if spec.runs != ONCE:
+            text = (
+                f"refused: {ref.short} runs on every server, and restarts only with its group, "
+                "on all servers at once"
+            )
+            raise Failure(text, ExitCode.REFUSED, f"clusterctl restart group/{group}")
     owned = records.groups.get(group)
     if owned is None or owned.owner is None or owned.wanted is Wanted.OFFLINE:
         text = f"refused: group/{group} is not running"

@@ -145,7 +145,7 @@ def _confirmed_boot(call: Call) -> dict[str, Any]:
 async def _plan_fence_confirm(call: Call) -> ActionPlan:
     name, records = call.action.name, call.cluster.records
     fencing.boot_to_confirm(name, records)
-    held = sorted(group for group, one in records.groups.items() if one.owner == name)
+    held = records.groups_on.get(name, ())
     risk = f"the groups of {name} start on other servers; if {name} still runs, data may be lost"
     effects = tuple(Effect(group=group, stops_on=name) for group in held)
     return ActionPlan(effects=effects, notes=(risk,))

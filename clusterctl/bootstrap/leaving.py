@@ -25,6 +25,7 @@ from clusterctl.views.cluster_state import read_run, read_stored_specs
 from clusterctl.views.stored import StoredRecords
 from reconciler.adapters.etcd.admin import EtcdAdmin
 from reconciler.ports.store import Delete, MemberHealth, Transaction
+from specs.instances import is_instance
 
 if TYPE_CHECKING:
     from clusterctl.client.connection import Connection
@@ -158,7 +159,7 @@ def _owned(server: str, records: StoredRecords) -> list[str]:
         release = records.releases.get(name)
         given_up = release is not None and release.epoch == own.epoch
         proven = fence is not None and fence.proof_for(own.boot_id) is not None
-        if own.owner == server and not (given_up or proven):
+        if own.owner == server and not (given_up or proven or is_instance(name)):
             found.append(name)
     return found
 

@@ -15,6 +15,7 @@ from reconciler.decide.records.logs import LogBatch, LogQuery
 from reconciler.decide.records.readiness import Inquiry
 from reconciler.decide.ulid import RANDOM_BYTES, ulid
 from reconciler.ports.store import LeaseLost, Put, StoreError, Transaction, WatchBatch
+from specs.instances import instance_name
 
 REPLY_TIMEOUT_S = 10.0
 LEASE_S = 30.0
@@ -27,6 +28,12 @@ class LogLine(NamedTuple):
     server: str
     source: str
     text: str
+
+
+def lines_of(server: str, batch: LogBatch) -> list[LogLine]:
+    """Return a batch's lines. Those of an instance get the name of its resource."""
+    suffix = instance_name("", server)
+    return [LogLine(at, server, name.removesuffix(suffix), text) for at, name, text in batch.lines]
 
 
 @dataclass(frozen=True)
@@ -60,7 +67,7 @@ class Answers:
         last, self.latest[server] = self.latest.get(server), batch
         if batch == last:
             return
-        lines = [LogLine(wall, server, source, text) for wall, source, text in batch.lines]
+        lines = lines_of(server, batch)
         if batch.number == 0:  # a new agent begins with the last lines again
             lines = [line for line in lines if line.at_wall > self._newest.get(server, 0.0)]
         if last is not None and batch.number != last.number + 1:

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from clusterctl.forecast.preview import preview
+from clusterctl.views.instances import in_plain_names
 from clusterctl.views.liveness import doubt
 from clusterctl.views.server import server_view
 from clusterctl.views.stored import StoredRecords
@@ -11,6 +12,7 @@ from reconciler.decide.fencing.plan import matters
 from reconciler.decide.keys import Keys
 from reconciler.decide.local.monitor_recovery import next_step, pause_before
 from reconciler.decide.ownership.case import GroupCase, new_failures
+from reconciler.decide.ownership.instance_plan import plan_instance
 from reconciler.decide.ownership.plan import plan_group
 from reconciler.decide.ownership.relations import places_of
 from reconciler.decide.ownership.waits import runs
@@ -18,6 +20,7 @@ from reconciler.decide.records import MonitorState, Ownership, Phase, Wanted
 from reconciler.decide.servers.pause import is_spared, pause_of_group
 from reconciler.decide.snapshot import Snapshot, Specs
 from reconciler.loops.start_order import wanted
+from specs.instances import is_instance, plain_name, server_of
 
 
 def after_pause(
@@ -35,7 +38,7 @@ def after_pause(
     changes = preview(records, earlier, resumed.specs, resumed.wall)
     return [
         *_of_servers(records, paused, resumed),
-        *(f"group/{g}: {text}" for g in groups for text in _of_group(records, resumed, g, earlier)),
+        *(_line(g, text) for g in groups for text in _of_group(records, resumed, g, earlier)),
         *(
             f"group/{one.group}: {one.text}, because specs have changed"
             for one in changes
@@ -43,6 +46,12 @@ def after_pause(
         ),
         *_of_monitors(paused, resumed),
     ]
+
+
+def _line(group: str, text: str) -> str:
+    if server := server_of(group):
+        return f"group/{plain_name(group)}, instance on {server}: {in_plain_names(text, server)}"
+    return f"group/{group}: {text}"
 
 
 def _of_servers(records: StoredRecords, paused: Snapshot, resumed: Snapshot) -> Iterator[str]:
@@ -63,6 +72,8 @@ def _of_group(
     if owned is None or not runs(snapshot, group):
         if new is not None and new.owner and (owned is None or new.epoch > owned.epoch):
             yield f"starts on {new.owner}"
+        elif is_instance(group):
+            return  # its server is down or drained, or its group is stopped
         elif owned.wanted is Wanted.ONLINE if owned else _starts_by_itself(snapshot, group):
             yield "starts as soon as its constraints allow it"
     elif why := doubt(owned.owner or "", records):
@@ -96,7 +107,7 @@ def _next_ownership(snapshot: Snapshot, group: str) -> Ownership | None:
         barrier=None,
         places=places_of(snapshot),
     )
-    write = plan_group(case).ownership
+    write = (plan_instance if is_instance(group) else plan_group)(case).ownership
     return write.record if write and isinstance(write.record, Ownership) else None
 
 

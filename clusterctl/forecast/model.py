@@ -12,6 +12,7 @@ from typing import Any, Self
 
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
+from clusterctl.forecast.instances import assumed_report, with_role, with_score
 from clusterctl.forecast.model_store import ModelStore
 from clusterctl.forecast.pair import Take, next_take
 from clusterctl.forecast.scenario import FENCE, START, STOP, Faults, Subject
@@ -432,8 +433,17 @@ class Model:
         group, self._busy_at = local.group, self.now
         self._local[server, group] = local
         if self.wiring.reaches_store(server):
-            report = GroupStatus(group=group, server=server, epoch=local.epoch, phase=local.phase)
-            self.store.report(report)
+            self._report(assumed_report(self.specs, group, server, local.epoch, local.phase))
+
+    def _report(self, report: GroupStatus) -> None:
+        store, server = self.store, report.server
+        store.report(report)
+        reports, is_up = store.tables["group_status"], report.phase is Phase.ONLINE
+        if instance := with_role(self.specs, reports, report.group, server, is_primary=is_up):
+            store.report(instance)
+        known, boot_id = store.area("attributes").get(server), self._sessions[server].boot_id
+        if scored := with_score(self.specs, report, known.record if known else None, boot_id):
+            store.put(store.keys.attributes(server), scored, self.now)
 
 
 def longest_silence_s(timing: Timing) -> float:

@@ -1,7 +1,7 @@
 """Reports each group's state after the faults, and which further fault would stop a group."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
@@ -17,10 +17,12 @@ from clusterctl.forecast.scenario import (
 )
 from clusterctl.text.style import Style
 from clusterctl.text.table import clean, table
+from clusterctl.views.group_model import Role
 from clusterctl.views.timeline import Step
 from reconciler.decide.actions import Reason
 from reconciler.decide.records import EventRecord
 from reconciler.decide.records.maintenance import CLUSTER, pause_words, resume_command
+from specs.instances import instance_name, is_instance, plain_name
 
 _TOLD = ("fence_confirmed", "fence_failed", "group_granted", "failover_asked")
 
@@ -43,6 +45,7 @@ class GroupOutcome:
     """The simulated result for one group.
 
     `at_least` means that the outage is a lower bound, because some steps were never measured.
+    `roles` has the role of each server's instance afterwards.
     """
 
     name: str
@@ -53,6 +56,7 @@ class GroupOutcome:
     at_least: bool = False
     reason: str = ""
     next_command: str = ""
+    roles: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def fate(self) -> Fate:
@@ -96,6 +100,7 @@ class Outcome:
                 "outageIsLowerBound": one.at_least,
                 "reason": one.reason,
                 "next": one.next_command,
+                **({"instances": dict(one.roles)} if one.roles else {}),
             }
             for one in self.groups
         ]
@@ -113,7 +118,10 @@ class Outcome:
         if self.story:
             yield from (*(f"{at:6.2f} s  {clean(text)}" for at, text in self.story), "")
         rows = (_row(one, style) for one in self.groups)
-        yield from table(("GROUP", "RESULT", "BEFORE", "AFTER", "OUTAGE"), rows)
+        heads: tuple[str, ...] = ("GROUP", "RESULT", "BEFORE", "AFTER", "OUTAGE")
+        if any(one.roles for one in self.groups):
+            heads += ("INSTANCES",)
+        yield from table(heads, (cells[: len(heads)] for cells in rows))
         yield ""
         causes: dict[tuple[str, str], list[str]] = {}
         for one in self.groups:
@@ -134,7 +142,8 @@ def _row(one: GroupOutcome, style: Style) -> tuple[str, ...]:
     outage = f"{'at least' if one.at_least else 'about'} {one.outage_s:.1f} s"
     outage = (outage if one.outage_s else "none") if one.serves else "lasts" if one.before else ""
     result = style.mark(_MARKS.get(one.fate, "failed"), one.fate)
-    return one.name, result, one.before or "", ",".join(one.after), outage
+    roles = ", ".join(f"{server} {role}" for server, role in one.roles.items())
+    return one.name, result, one.before or "", ",".join(one.after), outage, roles
 
 
 def simulate(subject: Subject, faults: Faults) -> Outcome:
@@ -162,16 +171,17 @@ def story_of(events: Sequence[EventRecord], began: float) -> list[tuple[float, s
     """Return the main steps of the scenario. A retried step is listed only once."""
     first: dict[str, float] = {}
     for event in events:
-        if event.name in _TOLD and event.at_wall >= began:
+        is_derived = is_instance(str(event.fields.get("group")))
+        if event.name in _TOLD and event.at_wall >= began and not is_derived:
             timeless = event.model_copy(update={"fields": event.fields | {"duration_ms": 0}})
             first.setdefault(Step.of(timeless).text, event.at_wall - began)
     return [(at, text) for text, at in first.items()]
 
 
 def _written(model: Model) -> set[str]:
-    """Return the groups, except those generated for the secondary of a hybrid disk."""
+    """Return the groups, except instances and those for the secondary of a hybrid disk."""
     following = {name for name, pairing in model.specs.pairings.items() if pairing.follows}
-    return model.specs.groups.keys() - following
+    return {name for name in model.specs.groups if not is_instance(name)} - following
 
 
 def _groups(before: Model, after: Model) -> Iterator[GroupOutcome]:
@@ -184,8 +194,30 @@ def _groups(before: Model, after: Model) -> Iterator[GroupOutcome]:
         at_least = bool(unknown) or name in stranded
         outage_s = after.outages.get(name, 0.0)
         yield GroupOutcome(
-            name, was or None, servers, name in serving, outage_s, at_least, reason, way_out
+            name,
+            was or None,
+            servers,
+            name in serving,
+            outage_s,
+            at_least,
+            reason,
+            way_out,
+            _roles(after, name, runs),
         )
+
+
+def _roles(model: Model, group: str, runs: Mapping[str, Sequence[str]]) -> dict[str, str]:
+    if (cloned := model.specs.cloned.get(group)) is None:
+        return {}
+
+    def role(server: str) -> Role:
+        if instance_name(group, server) not in runs:
+            return Role.STOPPED
+        if cloned.one_primary and server not in runs.get(group, ()):
+            return Role.REPLICA
+        return Role.PRIMARY if cloned.promotable else Role.RUNNING
+
+    return {server: role(server).value for server in model.specs.servers_of(group)}
 
 
 def _why_not(model: Model, group: str, servers: Sequence[str]) -> tuple[str, str]:
@@ -260,9 +292,11 @@ def _of_pair(subject: Subject, model: Model) -> Iterator[str]:
 def _notes(model: Model, faults: Faults) -> Iterator[str]:
     verbs = {START: "starting", STOP: "stopping", FENCE: "fencing"}
     for what, verb in verbs.items():
-        names = sorted(name for kind, name in model.unmeasured if kind == what)
-        if names and model.outages.keys() & model.serving():
+        names = sorted({plain_name(name) for kind, name in model.unmeasured if kind == what})
+        if names and model.outages.keys() & model.serving() & _written(model):
             yield f"steps never measured are assumed to take no time: {verb} {', '.join(names)}"
+    if any(cloned.promotable for cloned in model.specs.cloned.values()):
+        yield "resource agents are not simulated; their promotion scores are assumed not to change"
     if faults.cuts and model.specs.monitors:
         yield "monitors are not simulated; a real monitor may detect the cut link and move a group"
     if faults.cuts:

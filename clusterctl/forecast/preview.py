@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import TypeVar
 
+from clusterctl.forecast.instances import assumed_report, with_role, with_score
 from clusterctl.forecast.tables import snapshot_tables
 from clusterctl.views.maintenance import pause_for
 from clusterctl.views.stored import StoredRecords
@@ -28,9 +29,10 @@ from reconciler.decide.records import (
     Verdict,
     Wanted,
 )
-from reconciler.decide.snapshot import OwnSession, Snapshot, Specs, Stored
+from reconciler.decide.snapshot import OwnSession, Snapshot, Specs, Stored, resource_digest
 from reconciler.loops.start_order import with_dependents
 from specs.diff import disturbs
+from specs.instances import instance_name, is_instance, plain_name, server_of
 from specs.resource import Resource
 from specs.scalars import format_size
 
@@ -45,6 +47,7 @@ class ImpactKind(StrEnum):
     START = "start"
     STOP = "stop"
     RESTART = "restart"
+    ROLL = "rolling-restart"  # its instances restart, one server at a time
     MOVE = "move"
     GROW = "grow"
     STAY = "stay"  # it keeps running, or stays stopped, although its specs suggest otherwise
@@ -59,6 +62,7 @@ class Impact:
 
     `about_ms` is the outage estimated from the last starts and stops, or None without measurements.
     The other fields are a machine-readable form of `text`. Empty `resources` means the whole group.
+    `servers` is set for an effect on instances, and names their servers.
     """
 
     group: str
@@ -68,6 +72,7 @@ class Impact:
     stops_on: str | None = field(default=None, compare=False)
     starts_on: str | None = field(default=None, compare=False)
     resources: tuple[str, ...] = field(default=(), compare=False)
+    servers: tuple[str, ...] = field(default=(), compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,9 +115,54 @@ def preview(records: StoredRecords, old: Specs, new: Specs, wall: float) -> tupl
             if changes and stays and here not in new.servers_of(group):
                 text = f"stays on {here} for now: none of its new servers can run it"
                 found.append(Impact(group, text, kind=ImpactKind.STAY))
+        elif changes and is_instance(group) and will is not None and will.owner is not None:
+            found.append(Impact(group, "starts", kind=ImpactKind.START))  # a failed one is retried
         elif changes and group in new.groups and records.sessions:
             found.extend(_unowned(group, new, after))
-    return tuple(found)
+    own = [one for one in found if not is_instance(one.group)]
+    derived = [one for one in found if is_instance(one.group)]
+    return tuple(
+        sorted((*_of_instances(derived, records, old, new), *own), key=lambda one: one.group)
+    )
+
+
+def _of_instances(
+    derived: list[Impact], records: StoredRecords, old: Specs, new: Specs
+) -> Iterator[Impact]:
+    """Merge the impacts on derived groups, so that each names a user's group and its servers."""
+    merged: dict[tuple[str, ImpactKind, tuple[str, ...]], list[str]] = {}
+    for one in derived:
+        kind, server = one.kind, server_of(one.group)
+        if kind in (ImpactKind.STAY, ImpactKind.NOWHERE):
+            continue  # its server is down or drained, or its group is stopped
+        specs = old if kind is ImpactKind.STOP else new
+        names = one.resources or tuple(specs.resources_of(one.group))
+        if kind is ImpactKind.RESTART and one.resources:
+            if _runs_as_specified(records, one, new):
+                continue  # a halted rolling restart never reached it
+            kept = all(old.resources[n].spec.runs == new.resources[n].spec.runs for n in names)
+            kind = ImpactKind.ROLL if kept else kind
+        key = (plain_name(one.group), kind, tuple(sorted(map(plain_name, names))))
+        merged.setdefault(key, []).append(server)
+    for (group, kind, names), found in merged.items():
+        owner = records.groups[group].owner if group in records.groups else None
+        servers = sorted(found, key=lambda name: kind is ImpactKind.ROLL and name == owner)
+        verb = {ImpactKind.START: "start", ImpactKind.STOP: "stop"}.get(kind, "restart")
+        text = f"{_they(list(names), verb)} on {', '.join(servers)}"
+        if kind is ImpactKind.UNKNOWN:
+            text = f"effect unknown on {', '.join(servers)}"
+        elif kind is ImpactKind.ROLL and len(servers) > 1:
+            text += ", one server at a time, until one fails"
+            text += f"; the group leaves {owner} first if it can" if owner in servers else ""
+        stops_on = None if kind is ImpactKind.START else servers[0]
+        yield Impact(group, text, None, kind, stops_on, None, names, tuple(servers))
+
+
+def _runs_as_specified(records: StoredRecords, impact: Impact, new: Specs) -> bool:
+    report = records.group_status.get((server_of(impact.group), impact.group))
+    return report is not None and all(
+        report.proven.get(name) == resource_digest(new.resources[name]) for name in impact.resources
+    )
 
 
 def _unreadable(records: StoredRecords, group: str) -> Impact:
@@ -280,14 +330,26 @@ def _settled(records: StoredRecords, specs: Specs, wall: float) -> _Settled:
         known = (_plain(snapshot.ownerships), _plain(snapshot.verdicts), _plain(snapshot.releases))
         if is_final := (_plain(owned), _plain(verdicts), _plain(releases)) == known:
             break
-        snapshot = replace(
-            snapshot,
-            ownerships=owned,
-            releases=releases,
-            verdicts=verdicts,
-            group_status={**snapshot.group_status, **_online(owned, snapshot)},
-        )
+        started = _online(owned, snapshot)
+        snapshot = replace(snapshot, ownerships=owned, releases=releases, verdicts=verdicts)
+        snapshot = _with_reports(snapshot, started, number)
     return _Settled(_plain(snapshot.ownerships), _plain(snapshot.verdicts), is_final)
+
+
+def _with_reports(
+    snapshot: Snapshot, started: Mapping[tuple[str, str], GroupStatus], revision: int
+) -> Snapshot:
+    """Add the reports of started groups, and the roles and scores that result from them."""
+    specs, attributes = snapshot.specs, dict(snapshot.attributes)
+    reports = {**snapshot.group_status, **started}
+    for (server, group), report in started.items():
+        for other in specs.servers_of(group) if group in specs.cloned else ():
+            if instance := with_role(specs, reports, group, other, is_primary=other == server):
+                reports[other, instance_name(group, other)] = instance
+        known, boot_id = attributes.get(server), snapshot.ownerships[group].record.boot_id
+        if scored := with_score(specs, report, known.record if known else None, boot_id):
+            attributes[server] = Stored(scored, revision, snapshot.now)
+    return replace(snapshot, group_status=reports, attributes=attributes)
 
 
 def _plain(records: Mapping[str, Stored[R]]) -> dict[str, R]:
@@ -306,8 +368,8 @@ def _online(
         record, before = stored.record, snapshot.ownerships.get(name)
         if record.owner is None or (before and before.record.epoch == record.epoch):
             continue
-        found[record.owner, name] = GroupStatus(
-            group=name, server=record.owner, epoch=record.epoch, phase=Phase.ONLINE
+        found[record.owner, name] = assumed_report(
+            snapshot.specs, name, record.owner, record.epoch, Phase.ONLINE
         )
     return found
 

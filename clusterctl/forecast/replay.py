@@ -26,6 +26,7 @@ from reconciler.decide.servers.membership import role, standing
 from reconciler.decide.snapshot import Snapshot
 from reconciler.diagnostics.decisions import unpack
 from reconciler.spec_revisions import StoredObject
+from specs.instances import is_instance
 from specs.loading.load import SpecSet
 
 _TURNS = ("group_granted", "group_parked", "fence_requested")
@@ -150,7 +151,11 @@ class Replay:
         snapshot = self.snapshot
         peer = snapshot.peers.peers.get(name)
         heard = f"{snapshot.now - peer.heard_at:.3f} s before" if peer and peer.heard_at else ""
-        owned = sorted(g for g, one in snapshot.ownerships.items() if one.record.owner == name)
+        owned = sorted(
+            g
+            for g, one in snapshot.ownerships.items()
+            if one.record.owner == name and not is_instance(g)
+        )
         session = "yes" if name in snapshot.sessions else "no"
         return name, standing(snapshot, name), heard, session, ",".join(owned)
 

@@ -15,10 +15,12 @@ and querying such a file would block on that program.
 
 import errno
 import fcntl
+import json
 import os
 import struct
 import time
 from collections.abc import Collection, Mapping, Set
+from contextlib import suppress
 from pathlib import Path
 
 _LOOP_CLR_FD = 0x4C01
@@ -57,6 +59,26 @@ def file_systems(pid: int) -> dict[int, list[str]]:
         major, minor = map(int, number.split(":"))
         found.setdefault(os.makedev(major, minor), []).append(target)
     return found
+
+
+def offered(pid: int) -> dict[str, str]:
+    """Return the loop devices of a server's disks without a file system, with their `diskseq`."""
+    found = {}
+    for record in Path(f"/proc/{pid}/root/run/clusterctl/raw").glob("*.json"):
+        with suppress(OSError, ValueError):  # the server is releasing it
+            known = json.loads(record.read_text())
+            folder = Path("/sys/block", Path(known["node"]).name, "loop")
+            if folder.stat().st_ino == known["attachment"]:
+                found[known["node"]] = _attachment(known["node"])
+    return found
+
+
+def drop(devices: Mapping[str, str]) -> None:
+    """Detach the result of `offered`, without asking for backing files whose engine is dead."""
+    for device, at in devices.items():
+        with suppress(OSError), Path(device).open("rb") as opened:
+            if at and _attachment(device) == at:
+                fcntl.ioctl(opened, _LOOP_CLR_FD)
 
 
 def _mounts(pid: int) -> list[str]:

@@ -164,6 +164,7 @@ def stop(lab: plan.Plan, node: plan.Node, file_systems: Collection[int] = ()) ->
         mounted.pop(device, None)  # this machine's: servers see them, and they stay
     own = loops.attached_on(own_file_systems(lab, node) | set(file_systems))
     served = own_connections(lab, node)
+    raw = loops.offered(power.init) if power.running else {}
     if power.init:
         kernel.kill_and_wait(power.init, power.start, 0.0)
         fuse.abort(served)
@@ -172,6 +173,7 @@ def stop(lab: plan.Plan, node: plan.Node, file_systems: Collection[int] = ()) ->
     _empty_cgroup(lab.cgroup / node.name)
     for network in node.addresses:
         kernel.link_down(plan.port_name(node, network))
+    loops.drop(raw)
     loops.detach(directory, own)
     if not loops.gone(mounted, KILL_TIMEOUT_S):
         raise plan.LabError(f"{node.name}: the kernel is still writing to its file systems")

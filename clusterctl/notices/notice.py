@@ -8,9 +8,12 @@ from typing import Any
 from clusterctl.render.events import WHOLE_OUTPUT
 from clusterctl.text.redact import Redactor
 from clusterctl.text.table import clean
+from clusterctl.views.events import instance_server
 from clusterctl.views.group import iso
+from clusterctl.views.instances import in_plain_names
 from reconciler.decide.records import EventRecord
 from reconciler.events import CATALOGUE, Severity
+from specs.instances import plain_name
 
 RANK = {Severity.INFO: 0, Severity.WARNING: 1, Severity.ERROR: 2}
 LINE_LIMIT, TITLE_LIMIT = 400, 120
@@ -56,14 +59,17 @@ class Item:
             key: "; ".join(map(str, value)) if isinstance(value, list) else str(value)
             for key, value in self.event.fields.items()
             if value not in (None, "", []) and key not in _NOT_SHOWN
-            if self.subject not in (f"{key}/{value}", value)
+            if self.subject not in (plain_name(f"{key}/{value}"), value)
         }
         said = [fields.pop(key) for key in _LEADING if key in fields]
         rest = [f"{key} {value}" for key, value in fields.items()]
         reporter = f"reported by {self.event.server}"
         rest.append(reporter if self.count == 1 else f"{self.count} times")
-        text = ": ".join((self.subject, self.event.name.replace("_", " "), *said))
-        return _shorten(f"{text} ({', '.join(rest)})", LINE_LIMIT)
+        server = instance_server(self.event)
+        subject = f"{self.subject}, instance on {server}" if server else self.subject
+        text = ": ".join((subject, self.event.name.replace("_", " "), *said))
+        text = f"{text} ({', '.join(rest)})"
+        return _shorten(in_plain_names(text, server) if server else text, LINE_LIMIT)
 
 
 @dataclass(frozen=True, slots=True)

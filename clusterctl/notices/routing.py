@@ -9,9 +9,10 @@ from typing import get_args
 from zoneinfo import ZoneInfo
 
 from clusterctl.notices.notice import RANK, Item
-from clusterctl.views.events import concerns
+from clusterctl.views.events import concerns, instance_server
 from reconciler.decide.records import EventRecord, Phase, Proof
 from reconciler.events import Severity, severity_of
+from specs.instances import plain_name
 from specs.notifier import Day, NotifierSpec, Route
 
 ENDS: Mapping[str, tuple[str, ...]] = {
@@ -51,12 +52,12 @@ def item_of(event: EventRecord) -> Item:
     fields = event.fields
     named = (f"{kind}/{fields[kind]}" for kind in _KINDS if fields.get(kind))
     subject = next(named, None) or fields.get("target") or f"server/{server_of(event)}"
-    return Item(event, _severity(event), str(subject))
+    return Item(event, _severity(event), plain_name(str(subject)))
 
 
 def server_of(event: EventRecord) -> str:
     """Return the server that the event is about."""
-    return str(event.fields.get("server") or event.server)
+    return str(event.fields.get("server") or instance_server(event) or event.server)
 
 
 def _severity(event: EventRecord) -> Severity:
@@ -64,6 +65,13 @@ def _severity(event: EventRecord) -> Severity:
 
     A stuck group or a takeover gets a higher severity than usual.
     """
+    if instance_server(event) and event.name in (*_RETRIED, "group_judged", "group_granted"):
+        # The group gets an event of its own if it cannot run without this instance.
+        is_down = event.name in _RETRIED or event.fields.get("phase") in (
+            Phase.BLOCKED,
+            Phase.FAILED,
+        )
+        return Severity.WARNING if is_down else severity_of(event.name)
     if event.name == "group_judged" and event.fields.get("phase") in (Phase.BLOCKED, Phase.FAILED):
         return Severity.ERROR
     orderly = (Proof.RELEASED, Proof.NEVER_OWNED)
@@ -81,7 +89,7 @@ def scope_of(item: Item) -> str:
         return f"{item.subject}@{item.event.server}/{item.event.fields.get('level')}"
     if item.event.name.startswith("heartbeat_path_"):
         return f"{item.subject}@{item.event.fields.get('peer')}/{item.event.fields.get('path')}"
-    moves = item.subject.startswith(("group/", "notifier/"))
+    moves = item.subject.startswith(("group/", "notifier/")) and not instance_server(item.event)
     return item.subject if moves else f"{item.subject}@{server_of(item.event)}"
 
 
@@ -105,14 +113,17 @@ def is_selected(item: Item, spec: NotifierSpec, groups: Mapping[str, str]) -> bo
     """Return whether any route selects the event. `groups` maps resources to their groups."""
     event = item.event
     resource = event.fields.get("resource") or event.fields.get("target", "")
-    home = groups.get(str(resource).removeprefix("resource/"))
+    home = groups.get(name := str(resource).removeprefix("resource/")) or groups.get(
+        plain_name(name), ""
+    )
     return any(
         RANK[item.severity] >= RANK[_lowest(route)]
         and (not route.events or matches(event.name, route.events))
         and not matches(event.name, route.except_events)
         and (not route.servers or server_of(event) in route.servers)
         and (
-            not route.groups or any(g == home or concerns(event, "Group", g) for g in route.groups)
+            not route.groups
+            or any(g == plain_name(home) or concerns(event, "Group", g) for g in route.groups)
         )
         and _is_on_duty(route, event.at_wall, spec.time_zone)
         for route in spec.routes

@@ -6,7 +6,7 @@ from typing import Any, TypeVar
 
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.views.group import group_view
+from clusterctl.views.group import GroupView, ResourceView, group_view
 from clusterctl.views.server import server_view
 from clusterctl.views.stored import StoredRecords
 from reconciler.repository import Conflict, StoredSet
@@ -185,8 +185,16 @@ def _running_group(ref: ObjectRef, records: StoredRecords) -> tuple[str, str] | 
         return None
     view = group_view(ref.name, records)
     if view.owner is None:
-        return None
+        return _running_instances(view, ref.short, view.resources)
     return f"group/{ref.name} is {view.phase} on {view.owner}", f"clusterctl stop group/{ref.name}"
+
+
+def _running_instances(
+    group: GroupView, subject: str, resources: Sequence[ResourceView]
+) -> tuple[str, str] | None:
+    servers = sorted({server for one in resources for server in one.active_on or ()})
+    text = f"{subject} is active on {', '.join(servers)}"
+    return (text, f"clusterctl stop group/{group.name}") if servers else None
 
 
 def _still_used(
@@ -216,6 +224,8 @@ def _resource_used(
 ) -> tuple[str, str] | None:
     resource = proposal.old.resources[ref.name]
     view = group_view(resource.spec.group, records, [(ref.name, resource.spec.type)])
+    if cloned := [r for r in view.resources if r.name == ref.name and r.active_on is not None]:
+        return _running_instances(view, ref.short, cloned)
     state = next((r.state for r in view.resources if r.name == ref.name), "unknown")
     if view.owner is None or state == "inactive":
         return None

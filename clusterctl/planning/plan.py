@@ -26,6 +26,7 @@ from clusterctl.views.cluster_state import read_run, read_stored_specs
 from clusterctl.views.stored import StoredRecords
 from reconciler.repository import HeadInfo, StoredSet
 from specs.errors import SpecProblem
+from specs.instances import is_instance
 from specs.loading.load import ObjectRef, SpecSet, TypeCatalogue
 
 _BYSTANDERS = ("Notifier", "Listener")
@@ -73,7 +74,7 @@ class Plan:
         return known + tuple(
             Impact(name, f"may stop on {owned.owner} when the agents restart", stops_on=owned.owner)
             for name, owned in sorted(self.records.groups.items())
-            if owned.owner
+            if owned.owner and not is_instance(name)
         )
 
     @property

@@ -10,14 +10,17 @@ from enum import StrEnum
 from clusterctl.client.connection import Connection
 from clusterctl.client.watches import close, tell_silence
 from clusterctl.forecast.preview import Impact, ImpactKind
+from clusterctl.planning.instance_progress import InstanceProgress
 from clusterctl.planning.outage import STARTED, STOPPED, measured_ms
 from clusterctl.planning.plan import Plan
 from clusterctl.views.cluster_state import follow
 from clusterctl.views.drift import lagging
 from clusterctl.views.events import parse_event
 from clusterctl.views.group import GroupView, group_view
+from reconciler.decide.effective_specs import specs_of
 from reconciler.decide.records import EventRecord, GroupStatus, Phase
 from reconciler.decide.snapshot import resource_digest
+from specs.instances import plain_name
 
 LATE_EVENTS_S = 3.0
 """Events reach the store after the status. The measurement waits this long for them."""
@@ -59,7 +62,7 @@ class Rollout:
 
     def __init__(self, plan: Plan, revision: int, since: int) -> None:
         self._plan, self._revision, self._since = plan, revision, since
-        self._records = plan.records
+        self._records, self._specs = plan.records, specs_of(plan.proposal.new, revision)
         self._changed = asyncio.Event()
         self._events: dict[str, list[EventRecord]] = defaultdict(list)
         self._effects: dict[str, list[Impact]] = {}
@@ -121,7 +124,7 @@ class Rollout:
                 for event in filter(None, map(parse_event, new)):
                     group = str(event.fields.get("group"))
                     self._events[group].append(event)
-                    if group in self._effects and event.name in _STEPS:
+                    if plain_name(group) in self._effects and event.name in _STEPS:
                         on_step(event)
                 self._changed.set()
         finally:
@@ -140,6 +143,18 @@ class Rollout:
 
     def _of_group(self, group: str, effects: Sequence[Impact]) -> Outcome:
         view = group_view(group, self._records)
+        if (of_instances := [one for one in effects if one.servers]) and self._specs is not None:
+            progress = InstanceProgress(
+                self._plan.records, self._records, self._specs, self._revision
+            )
+            if text := progress.failure(group):
+                return Outcome(f"group/{group}", Result.FAILED, f"is {view.phase}; {text}")
+            text = progress.waits_for(group, of_instances)
+            effects = [one for one in effects if not one.servers]
+            if text and not any(one.kind is ImpactKind.NOWHERE for one in effects):
+                return Outcome(f"group/{group}", Result.PENDING, f"is {view.phase}; {text}")
+            if not effects:
+                return self._after_instances(view)
         results = {self._result(effect, view) for effect in effects}
         result = next(one for one in (Result.FAILED, Result.PENDING, Result.DONE) if one in results)
         text = f"is {view.phase}" + (f" on {view.owner}" if view.owner else "")
@@ -154,6 +169,18 @@ class Rollout:
         names = outage.resources or [one.name for one in view.resources if one.state == "active"]
         took = measured_ms(self._events[group], names, self._records)
         return replace(outcome, interrupted=bool(names), outage_ms=took)
+
+    def _after_instances(self, view: GroupView) -> Outcome:
+        """Return the outcome of a group that may still be moving after its instances restarted."""
+        was_online = group_view(view.name, self._plan.records).phase is Phase.ONLINE
+        text = f"is {view.phase}" + (f" on {view.owner}" if view.owner else "")
+        if view.phase is Phase.ONLINE or not was_online:
+            roles = ", ".join(f"{one.server} {one.word}" for one in view.instances)
+            return Outcome(
+                f"group/{view.name}", Result.DONE, f"{text} ({roles})" if roles else text
+            )
+        result = Result.FAILED if view.needs_person else Result.PENDING
+        return Outcome(f"group/{view.name}", result, f"{text}: {'; '.join(view.reasons)}")
 
     def _result(self, effect: Impact, view: GroupView) -> Result:
         before = group_view(effect.group, self._plan.records)
@@ -184,7 +211,7 @@ class Rollout:
         if any(r.resource in effect.resources and r not in before.retries for r in report.retries):
             return Result.FAILED
         now, earlier = ({one.name: one for one in each.resources} for each in (report, before))
-        specs = self._plan.proposal.new.resources
+        specs = self._specs.resources if self._specs else {}
 
         def has_followed(name: str) -> bool:
             if effect.kind is ImpactKind.STOP:

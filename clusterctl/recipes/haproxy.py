@@ -4,6 +4,12 @@ import click
 
 from clusterctl.recipes._recipe import Basics, Piece, Recipe, Step, recipe
 
+_ALL_ADDRESSES = "all addresses, because only one server has the floating address"
+_RUNS = (
+    "The address goes only to a server whose HAProxy is healthy. The cluster does not synchronise "
+    "/etc/haproxy: change it on each server, and run `systemctl reload haproxy` there."
+)
+
 
 @recipe()
 @click.option(
@@ -13,27 +19,47 @@ from clusterctl.recipes._recipe import Basics, Piece, Recipe, Step, recipe
     show_default=True,
     help="HTTP port of a frontend, which the cluster monitors.",
 )
-def command(basics: Basics, port: int) -> Recipe:
+@click.option(
+    "--runs",
+    type=click.Choice(["once", "everywhere"]),
+    default="once",
+    show_default=True,
+    help="With everywhere, HAProxy runs on each server and only the address moves, which is "
+    "faster. You then keep its configuration the same on all servers yourself.",
+)
+def command(basics: Basics, port: int, runs: str) -> Recipe:
     """Print a group with HAProxy and its address.
 
     \b
     clusterctl create haproxy front --address 10.0.0.9/24
     """
+    about = "The systemd service of HAProxy."
+    if runs == "everywhere":
+        # A `config-sync` writes files only where the group starts, after HAProxy has read them.
+        where, host = "on every server", "127.0.0.1"
+        proxy = [basics.service("haproxy.service", "proxy", about, {"runs": _RUNS}, runs=runs)]
+        steps = _steps(_ALL_ADDRESSES, f":::{port} v4v6" if ":" in basics.host else f":{port}")
+    else:
+        where, host = "on one server at a time", basics.url_host
+        proxy = [
+            basics.config("/etc/haproxy", "*.dpkg-*"),
+            basics.service("haproxy.service", "proxy", about),
+        ]
+        steps = _steps("the floating address", f"{basics.host}:{port}")
     return Recipe(
-        f"Group {basics.name}: HAProxy at {basics.host}, on one server at a time.",
-        _steps(basics, port),
+        f"Group {basics.name}: HAProxy at {basics.host}, {where}.",
+        steps,
         (
             basics.group(),
             basics.floating_ip(),
-            basics.config("/etc/haproxy", "*.dpkg-*"),
-            basics.service("haproxy.service", "proxy", "The systemd service of HAProxy."),
+            *proxy,
             Piece(
                 "Monitor",
                 basics.named("answers"),
                 {
                     "type": "http",
                     "target": f"resource/{basics.named('proxy')}",
-                    "url": f"http://{basics.url_host}:{port}/",
+                    "url": f"http://{host}:{port}/",
                     "expectStatus": ["200-599"],
                     "interval": "5s",
                     "timeout": "3s",
@@ -49,19 +75,19 @@ def command(basics: Basics, port: int) -> Recipe:
     )
 
 
-def _steps(basics: Basics, port: int) -> tuple[Step, ...]:
+def _steps(addresses: str, bind: str) -> tuple[Step, ...]:
     return (
         Step(
             "Install HAProxy. The cluster starts it, so disable it at boot:",
             ("apt-get install haproxy", "systemctl disable --now haproxy"),
         ),
         Step(
-            "Write the same /etc/haproxy/haproxy.cfg on every server, with a frontend on the "
-            "floating address:",
+            "Write the same /etc/haproxy/haproxy.cfg on every server, with a frontend on "
+            f"{addresses}:",
             (
                 "frontend web",
                 "    mode http",
-                f"    bind {basics.host}:{port}",
+                f"    bind {bind}",
                 "    default_backend servers",
                 "backend servers",
                 "    mode http",

@@ -107,6 +107,7 @@ _BY_PAGE = {
         "E0319": (
             "Set `engine` to the mirror's original engine, or create a new mirror on other disks."
         ),
+        "E0332": "Remove the setting, or start the resource in the disk's group, after the disk.",
         "E0330": "Keep the setting that the message names, or create a new mirror on other disks.",
         "E0331": (
             "Correct the cause that the message names, or mirror blank disks and copy the data "

@@ -109,6 +109,7 @@ def effects_json(plan: Plan, estimates: Mapping[Impact, Estimate]) -> list[dict[
             "resources": list(effect.resources),
             "stopsOn": effect.stops_on,
             "startsOn": effect.starts_on,
+            **({"servers": list(effect.servers)} if effect.servers else {}),
             "text": effect.text,
             "outage": _estimate_json(estimates[effect])
             if effect in estimates and not _stays_down(plan, effect)

@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from clusterctl.client.objects import Ref
+from clusterctl.render.instances import roles_cell
 from clusterctl.text.style import Style
 from clusterctl.text.table import clean, since
 from clusterctl.views.cluster_state import ClusterState
@@ -49,8 +50,10 @@ NEEDS: Mapping[str, tuple[str, ...]] = {
 }
 
 
-def headers(kind: str, *, wide: bool) -> Row:
+def headers(cluster: ClusterState, kind: str, *, wide: bool) -> Row:
     short, more = HEADERS[kind]
+    if kind == "Group" and cluster.records.instances_of:
+        short = (*short, "INSTANCES")
     return (*short, *more) if wide else short
 
 
@@ -157,8 +160,10 @@ def _group(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]:
         view.owner or "-",
         since(view.since_wall, cluster.wall),
         str(view.epoch),
+        *([roles_cell(view.instances, style)] if cluster.records.instances_of else []),
     )
-    return cells, (view.previous_owner or "-", clean(view.cause) or "-", reason_of(view.reasons))
+    reasons = (*view.reasons, *(one.problem for one in view.instances if one.needs_attention))
+    return cells, (view.previous_owner or "-", clean(view.cause) or "-", reason_of(reasons))
 
 
 def _resource(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]:
@@ -170,7 +175,7 @@ def _resource(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]
         spec.group if spec else "-",
         style.mark(status["state"])
         + paused_mark(cluster.records, _pause_target(cluster, Ref("Resource", name))),
-        status["server"] or "-",
+        ",".join(status.get("activeOn", [status["server"] or ""])) or "-",
     )
     reason = reason_of((status["reason"],))
     return cells, (status["since"] or "-", str(status["restarts"]), reason)

@@ -8,6 +8,7 @@ from clusterctl.text.table import clean, table
 from clusterctl.text.translating import phrases
 from clusterctl.views.health import WORDS, Health
 from reconciler.decide.records.logs import ServerUsage
+from specs.instances import instance_name
 
 Row = dict[str, Any]
 ORDERS: Mapping[str, Callable[[Row], Any]] = {
@@ -38,15 +39,21 @@ def top_json(health: Health, usage: Mapping[str, ServerUsage], order: str) -> di
             }
         )
     for group in health.groups:
-        there = usage.get(group.owner or "")
-        for resource in group.resources:
-            own = there.resources.get(resource.name) if there else None
+        places = [(group.owner, r.name, r) for r in group.resources if r.active_on is None]
+        places += [
+            (one.server, instance_name(r.name, one.server), r)
+            for one in group.instances
+            for r in one.resources
+        ]
+        for where, name, resource in places:
+            there = usage.get(where or "")
+            own = there.resources.get(name) if there else None
             resources.append(
                 {
                     "name": resource.name,
                     "group": group.name,
                     "state": resource.state,
-                    "server": group.owner,
+                    "server": where,
                     "restarts": resource.restarts,
                     "cpu": own and round(own.cpu, 1),
                     "memory": own and own.memory,

@@ -3,6 +3,7 @@
 from datetime import UTC, datetime
 
 from clusterctl.language import _, translated
+from clusterctl.render.instances import instance_lines
 from clusterctl.text.columns import padded, width
 from clusterctl.text.style import Style
 from clusterctl.text.table import clean, table
@@ -25,6 +26,8 @@ def why_lines(told: Explanation, style: Style) -> list[str]:
     for key, text in rows:
         lines.append(verbatim(f"  {padded('' if key == before else key, widest)}  {text}"))
         before = key
+    if told.instances:
+        lines += ["", *(f"  {line}" for line in instance_lines(told.instances, style))]
     if told.candidates:
         lines += ["", *(f"  {line}" for line in _candidates(told, style))]
     if told.steps:

@@ -20,6 +20,7 @@ from clusterctl.views.votes import has_spare
 from reconciler.decide.actions import Advice
 from reconciler.ports.store import Listing
 from specs.errors import SpecError
+from specs.instances import is_instance
 
 if TYPE_CHECKING:
     from clusterctl.views.pair import Protection
@@ -62,7 +63,7 @@ class ClusterState:
         return {
             name: record.follows
             for name, record in self.records.groups.items()
-            if f"Group/{record.follows}" in self.stored.objects
+            if f"Group/{record.follows}" in self.stored.objects and not is_instance(name)
         }
 
     @cached_property

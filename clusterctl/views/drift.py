@@ -1,6 +1,7 @@
 """Finds spec drift (the store differs from the files) and state drift (the servers, by their own
 reports, differ from the store)."""
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any
@@ -9,6 +10,7 @@ from clusterctl.views.group import GroupView, group_view, iso
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Phase
 from reconciler.decide.records.sync import Difference, SyncState
+from specs.instances import plain_name
 from specs.object_ref import ObjectRef
 from specs.spec_set import SpecSet
 
@@ -108,8 +110,13 @@ def _of_group(view: GroupView, specs: SpecSet) -> Iterator[StateDrift]:
         return
     if owner not in (servers := specs.eligible_servers(view.name)):
         yield StateDrift(group, owner, f"on {' or '.join(servers)}", f"on {owner}", "", look)
+    for instance in view.instances:
+        if instance.needs_attention and (instance.outdated or not instance.role.is_healthy):
+            why, step = instance.reason, instance.next_command
+            wanted = f"running on {instance.server}"
+            yield StateDrift(group, instance.server, wanted, instance.word, why, step)
     for one in view.resources:
-        if one.state != "active":
+        if one.state != "active" and (one.active_on is None or one.stopped):
             name = f"resource/{one.name}"
             why, verb = ("stopped on request", "start") if one.stopped else (one.reason, "why")
             yield StateDrift(name, owner, "active", one.state, why, f"clusterctl {verb} {name}")
@@ -118,10 +125,11 @@ def _of_group(view: GroupView, specs: SpecSet) -> Iterator[StateDrift]:
 def repairs(specs: SpecSet, records: StoredRecords) -> dict[str, int]:
     """Count, for each resource, the manual changes that its current owner has reverted."""
     owners = {(owned.owner, name, owned.epoch) for name, owned in records.groups.items()}
-    return {
-        f"resource/{one.name}": one.repairs
-        for report in records.group_status.values()
-        if (report.server, report.group, report.epoch) in owners
-        for one in report.resources
-        if one.repairs and one.name in specs.resources
-    }
+    found = Counter[str]()
+    for report in records.group_status.values():
+        for one in (
+            report.resources if (report.server, report.group, report.epoch) in owners else ()
+        ):
+            if one.repairs and (name := plain_name(one.name)) in specs.resources:
+                found[f"resource/{name}"] += one.repairs
+    return dict(found)

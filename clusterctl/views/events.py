@@ -6,6 +6,7 @@ from clusterctl.client.connection import Connection
 from reconciler.decide.records import EventRecord
 from reconciler.events import severity_of
 from reconciler.ports.store import KeyValue
+from specs.instances import plain_name, server_of
 
 
 async def read_events(connection: Connection) -> list[EventRecord]:
@@ -28,17 +29,23 @@ def parse_event(item: KeyValue) -> EventRecord | None:
 
 
 def concerns(event: EventRecord, kind: str, name: str) -> bool:
-    """Return whether the event names this object in one of its fields."""
+    """Return whether the event names this object in one of its fields, or an instance of it."""
     word = kind.lower()
     fields = event.fields
-    if fields.get(word) == name or fields.get("target") == f"{word}/{name}":
-        return True
     many = fields.get(f"{word}s")
-    if isinstance(many, list) and name in many:
+    named = [fields.get(word), *(many if isinstance(many, list) else ())]
+    if any(isinstance(one, str) and name in (one, plain_name(one)) for one in named):
+        return True
+    if plain_name(str(fields.get("target"))) == f"{word}/{name}":
         return True
     if kind == "Server":
         return name in (fields.get("victim"), fields.get("owner"), fields.get("previous_owner"))
     return kind == "Operation" and fields.get("operation") == name
+
+
+def instance_server(event: EventRecord) -> str:
+    """Return the server whose instance of a group the event is about; "" for any other event."""
+    return server_of(str(event.fields.get("group") or event.fields.get("resource") or ""))
 
 
 def severity(event: EventRecord) -> str:

@@ -5,16 +5,15 @@ owner, has the epoch of the ownership record, and is from the same boot as the o
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
-from datetime import UTC, datetime
 from typing import Any
 
+from clusterctl.views.group_model import GroupView, ResourceView, iso
+from clusterctl.views.instances import with_instances
 from clusterctl.views.liveness import doubt, is_proven_off
-from clusterctl.views.readiness import Unready, unready, warnings_of
+from clusterctl.views.readiness import unready, warnings_of
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import (
     Candidate,
-    Failure,
     GroupStatus,
     Operation,
     Ownership,
@@ -22,99 +21,19 @@ from reconciler.decide.records import (
     Verdict,
     Wanted,
 )
+from specs.instances import instance_name
+
+__all__ = [
+    "GroupView",
+    "ResourceView",
+    "group_view",
+    "has_stopped",
+    "iso",
+    "operation_json",
+    "owner_lives",
+]
 
 UNKNOWN = "unknown"
-
-
-def iso(wall: float | None) -> str | None:
-    """Format a time as RFC 3339 in UTC with milliseconds; return None when it is not known."""
-    if not wall:
-        return None
-    return datetime.fromtimestamp(wall, UTC).isoformat(timespec="milliseconds")
-
-
-@dataclass(frozen=True, slots=True)
-class ResourceView:
-    name: str
-    type: str
-    state: str
-    reason: str = ""
-    since_wall: float = 0.0
-    start_ms: float | None = None
-    stop_ms: float | None = None
-    restarts: int = 0
-    stopped: bool = False
-
-    def to_json(self) -> dict[str, Any]:
-        return {
-            "name": self.name,
-            "type": self.type,
-            "state": self.state,
-            "reason": self.reason,
-            "since": iso(self.since_wall),
-            "startMs": self.start_ms,
-            "stopMs": self.stop_ms,
-            "restarts": self.restarts,
-            "stoppedByOperator": self.stopped,
-        }
-
-
-@dataclass(frozen=True, slots=True)
-class GroupView:
-    """A group as shown to users.
-
-    `live` means that the state comes from a current report of the owner. `needs_person` means that
-    the group will not recover without an operator, and `next_command` is the suggested command.
-    """
-
-    name: str
-    phase: Phase
-    reasons: tuple[str, ...] = ()
-    owner: str | None = None
-    epoch: int = 0
-    resources: tuple[ResourceView, ...] = ()
-    since_wall: float = 0.0
-    previous_owner: str | None = None
-    cause: str = ""
-    proof: str = ""
-    wanted: str = ""
-    live: bool = False
-    needs_person: bool = False
-    next_command: str = ""
-    candidates: tuple[Candidate, ...] = ()
-    failures: tuple[Failure, ...] = ()
-    next_try_wall: float = 0.0
-    waits_since_wall: float = 0.0
-    unready: tuple[Unready, ...] = ()
-    warnings: tuple[str, ...] = ()
-
-    def to_json(self) -> dict[str, Any]:
-        return {
-            "owner": self.owner,
-            "epoch": self.epoch,
-            "phase": str(self.phase),
-            "reasons": list(self.reasons),
-            "resources": [resource.to_json() for resource in self.resources],
-            "since": iso(self.since_wall),
-            "previousOwner": self.previous_owner,
-            "cause": self.cause,
-            "proof": self.proof,
-            "wanted": self.wanted,
-            "live": self.live,
-            "needsPerson": self.needs_person,
-            "nextCommand": self.next_command,
-            "candidates": [
-                {"server": c.server, "eligible": c.eligible, "reason": c.reason}
-                for c in self.candidates
-            ],
-            "failures": [
-                {"server": f.server, "epoch": f.epoch, "reason": f.reason, "at": iso(f.at_wall)}
-                for f in self.failures
-            ],
-            "nextTry": iso(self.next_try_wall),
-            "waitsSince": iso(self.waits_since_wall),
-            "notReady": [found.to_json() for found in self.unready],
-        }
 
 
 def group_view(
@@ -122,6 +41,23 @@ def group_view(
 ) -> GroupView:
     """Build the displayed state of a group from the current records. `resources` are the (name,
     type) pairs of its spec."""
+    view = _of_one_owner(group, records, resources)
+    if not (servers := records.instances_of.get(group)):
+        return view
+    derived = {server: _of_instance(group, server, records) for server in servers}
+    return with_instances(view, derived, records)
+
+
+def _of_instance(group: str, server: str, records: StoredRecords) -> GroupView:
+    name = instance_name(group, server)
+    last = records.group_status.get((server, name))
+    # Even an outdated report tells which resources the instance has.
+    return _of_one_owner(name, records, [(r.name, r.type) for r in last.resources] if last else ())
+
+
+def _of_one_owner(
+    group: str, records: StoredRecords, resources: Sequence[tuple[str, str]]
+) -> GroupView:
     ownership = records.groups.get(group)
     verdict = records.verdicts.get(group)
     report = _current_report(group, ownership, records)

@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING, Any
 from clusterctl.views.cluster_state import ClusterState
 from clusterctl.views.cordon import cordon_words, undrain
 from clusterctl.views.group import GroupView, ResourceView, has_stopped, owner_lives
+from clusterctl.views.group_model import Role
 from clusterctl.views.incidents import Incident, recent_incidents
+from clusterctl.views.instances import role_resource
 from clusterctl.views.jobs import job_json, job_notes
 from clusterctl.views.liveness import HEARD, doubt
 from clusterctl.views.maintenance import (
@@ -26,6 +28,7 @@ from clusterctl.views.sync import sync_warnings
 from clusterctl.views.votes import count_votes
 from reconciler.decide.records import MonitorState, OperationPhase, Phase
 from reconciler.ports.store import MemberHealth, way_out
+from specs.instances import plain_name
 
 if TYPE_CHECKING:
     from clusterctl.views.pair import Protection
@@ -147,7 +150,9 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
     while a server owns them."""
     records = cluster.records
     in_specs = {ref.name for ref in cluster.refs("Group")}
-    owned = {name for name, record in records.groups.items() if record.owner is not None}
+    owned = {
+        plain_name(name) for name, record in records.groups.items() if record.owner is not None
+    }
     groups = tuple(cluster.group(name) for name in sorted(in_specs | owned))
     servers = tuple(cluster.server(ref.name) for ref in cluster.refs("Server"))
     away = {view.name for view in servers if view.state != "online"}
@@ -292,6 +297,7 @@ def _of_group(view: GroupView, in_specs: bool, records: StoredRecords) -> list[A
         found.append(Attention(Severity.WARNING, subject, text, view.next_command))
     elif view.phase is Phase.ONLINE and view.reasons:
         found.append(Attention(Severity.WARNING, subject, text, look))
+    found += _of_instances(view, records) if in_specs else []
     if view.proof == "none":
         text = "was taken over without proof that its old owner has stopped: it may run twice"
         found.append(Attention(Severity.CRITICAL, subject, text, f"clusterctl why {subject}"))
@@ -300,12 +306,14 @@ def _of_group(view: GroupView, in_specs: bool, records: StoredRecords) -> list[A
         found += [Attention(Severity.WARNING, subject, str(one), servers) for one in view.unready]
     found += [Attention(Severity.WARNING, subject, warning) for warning in view.warnings]
     if not in_specs:
-        gone = f"is still owned by {view.owner}, but no longer in the specs"
+        where = view.owner or ", ".join(one.server for one in view.instances)
+        gone = f"is still owned by {where}, but no longer in the specs"
         found.append(Attention(Severity.WARNING, subject, gone))
     found += [
         Attention(Severity.WARNING, subject, f"{one.name} is unknown: {one.reason}", look)
         for one in view.resources
         if view.phase is Phase.ONLINE and one.state == "unknown" and one.reason
+        if one.active_on is None
     ]
     # Its monitor is optional, and files that are not synchronised must not go unnoticed.
     found += [
@@ -318,6 +326,27 @@ def _of_group(view: GroupView, in_specs: bool, records: StoredRecords) -> list[A
         gone = f"stopped by an operator: {', '.join(stopped)}"
         start = f"clusterctl start resource/{stopped[0]}"
         found.append(Attention(Severity.WARNING, subject, gone, start))
+    return found
+
+
+def _of_instances(view: GroupView, records: StoredRecords) -> list[Attention]:
+    """Return the problems of the instances. Those that only wait for their restart share one."""
+    subject, found = f"group/{view.name}", []
+    troubled = [one for one in view.instances if one.needs_attention]
+    waiting = [one for one in troubled if one.outdated and one.role.is_healthy]
+    primaries = [one.server for one in view.instances if one.role is Role.PRIMARY]
+    if len(primaries) > 1 and role_resource(view, records) is not None:
+        text = f"{' and '.join(primaries)} each report a primary; only {view.owner} may be one"
+        found.append(Attention(Severity.CRITICAL, subject, text, f"clusterctl why {subject}"))
+    found += [
+        Attention(Severity.WARNING, subject, one.problem, one.next_command)
+        for one in troubled
+        if one not in waiting
+    ]
+    if waiting:
+        servers = ", ".join(one.server for one in waiting)
+        text = f"runs with an older spec on {servers}: {waiting[0].reason}"
+        found.append(Attention(Severity.WARNING, subject, text, waiting[0].next_command))
     return found
 
 

@@ -8,6 +8,7 @@ from clusterctl.views.group import iso
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.local.failovers import failover_clauses
 from reconciler.decide.records import FailoverReport
+from specs.instances import is_instance
 
 SHOWN_FOR_S = 86400.0
 
@@ -48,7 +49,7 @@ def recent_incidents(records: StoredRecords, wall: float) -> list[Incident]:
         report, owned = status.failover, records.groups.get(group)
         if report is None or owned is None or (owned.owner, owned.epoch) != (server, report.epoch):
             continue
-        if wall - report.at_wall < SHOWN_FOR_S:
+        if wall - report.at_wall < SHOWN_FOR_S and not is_instance(group):
             mirrors = (records.mirrors.get(resource.name) for resource in status.resources)
             single = sorted(one.resource for one in mirrors if one and len(one.servers) < 2)
             found.append(Incident(group, server, report, single))

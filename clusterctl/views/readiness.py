@@ -12,6 +12,7 @@ from typing import Any
 
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records.readiness import Lack, LackCode, ReadinessWarning, ServerReadiness
+from specs.instances import instance_name, plain_name
 
 _SENTENCES: Mapping[str, str] = MappingProxyType(
     {
@@ -115,7 +116,10 @@ def _text(lack: Lack, resource: str, records: StoredRecords) -> str:
         server
         for server in records.checkers_of.get(resource, ())
         if _is_current(records, server)
-        and lack not in records.server_readiness[server].lacks.get(resource, ())
+        and not any(
+            lack in records.server_readiness[server].lacks.get(name, ())
+            for name in (resource, instance_name(resource, server))
+        )
     ]
     if not holders or lack.code in _NOT_TO_HAVE:
         return text
@@ -139,8 +143,11 @@ def differences(records: StoredRecords) -> Iterator[Difference]:
     """Yield the facts, such as versions, that differ between the servers of a resource."""
     found: dict[tuple[str, tuple[tuple[str, tuple[str, ...]], ...]], list[str]] = {}
     said = reports(records)
-    for resource in sorted({name for one in said.values() for name in one.facts}):
-        facts = {server: one.facts.get(resource, {}) for server, one in said.items()}
+    for resource in sorted({plain_name(name) for one in said.values() for name in one.facts}):
+        facts = {
+            server: one.facts.get(instance_name(resource, server)) or one.facts.get(resource, {})
+            for server, one in said.items()
+        }
         for what in sorted({key for values in facts.values() for key in values}):
             servers: dict[str, tuple[str, ...]] = {}
             for server, values in facts.items():

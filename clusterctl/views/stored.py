@@ -10,6 +10,7 @@ from pydantic import ValidationError
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import (
     Answer,
+    CauseCode,
     Challenge,
     Coordinator,
     Cordon,
@@ -42,11 +43,13 @@ from reconciler.decide.records.notices import Delivery, ListenerStatus, PostedFa
 from reconciler.decide.records.pair import Spare, Vote
 from reconciler.decide.records.preparations import Prepared
 from reconciler.decide.records.readiness import Inquiry, Lack, ReadinessWarning, ServerReadiness
+from reconciler.decide.records.roles import RoleChange
 from reconciler.decide.records.server_keys import ServerKeys
 from reconciler.decide.records.strays import StrayReport
 from reconciler.decide.records.sync import SyncControl, Syncer, SyncStatus
 from reconciler.decide.records.table import OF_SERVERS, ON_SERVERS, RUN
 from reconciler.decide.records.vocabulary import PublishedVocabulary
+from specs.instances import is_instance, plain_name, server_of
 
 _R = TypeVar("_R", bound=Record)
 _T = TypeVar("_T")
@@ -84,6 +87,7 @@ class StoredRecords:
     posts: Mapping[str, PostedFailure] = field(default_factory=dict)
     inquiries: Mapping[str, Inquiry] = field(default_factory=dict)
     attributes: Mapping[str, Attributes] = field(default_factory=dict)
+    changes: Mapping[str, RoleChange] = field(default_factory=dict)
     sessions: Mapping[str, Session] = field(default_factory=dict)
     groups: Mapping[str, Ownership] = field(default_factory=dict)
     releases: Mapping[str, Release] = field(default_factory=dict)
@@ -122,8 +126,22 @@ class StoredRecords:
 
     @cached_property
     def groups_on(self) -> Mapping[str, list[str]]:
-        """Map each server to the sorted names of the groups that it owns."""
-        return _index((one.owner, name) for name, one in sorted(self.groups.items()) if one.owner)
+        """Map each server to the sorted names of the groups that it owns, without instances."""
+        owned = sorted(self.groups.items())
+        return _index(
+            (one.owner, name) for name, one in owned if one.owner and not is_instance(name)
+        )
+
+    @cached_property
+    def instances_of(self) -> Mapping[str, list[str]]:
+        """Map each group to the sorted names of the servers that have, or await, an instance."""
+        kept = (
+            n
+            for n, one in self.groups.items()
+            if one.owner or one.cause_code is not CauseCode.DELETED
+        )
+        names = sorted(filter(is_instance, {*kept, *self.verdicts}))
+        return _index((plain_name(name), server_of(name)) for name in names)
 
     @cached_property
     def servers_of_monitor(self) -> Mapping[str, list[str]]:
@@ -149,7 +167,7 @@ class StoredRecords:
         The lists are sorted by server, and include reports from earlier boots.
         """
         return _index(
-            (said.checked.get(resource, ""), (server, resource, lack))
+            (plain_name(said.checked.get(resource, "")), (server, plain_name(resource), lack))
             for server, said in sorted(self.server_readiness.items())
             for resource, lacks in said.lacks.items()
             for lack in lacks
@@ -159,7 +177,7 @@ class StoredRecords:
     def warnings_of(self) -> Mapping[str, list[tuple[str, ReadinessWarning]]]:
         """Map each group to its (server, readiness warning) pairs from any boot."""
         return _index(
-            (report.checked.get(resource, ""), (server, warning))
+            (plain_name(report.checked.get(resource, "")), (server, warning))
             for server, report in self.server_readiness.items()
             for resource, warnings in report.warnings.items()
             for warning in warnings
@@ -169,7 +187,11 @@ class StoredRecords:
     def checkers_of(self) -> Mapping[str, list[str]]:
         """Map each resource to the servers that have checked it in any boot, sorted by name."""
         reports = sorted(self.server_readiness.items())
-        return _index((resource, server) for server, said in reports for resource in said.checked)
+        return _index(
+            (name, server)
+            for server, said in reports
+            for name in set(map(plain_name, said.checked))
+        )
 
 
 def _index(pairs: Iterable[tuple[str, _T]]) -> dict[str, list[_T]]:

@@ -8,6 +8,7 @@ from reconciler.decide.local.strays import is_current, is_superseded
 from reconciler.decide.records.strays import FoundStray, StrayReport
 from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.snapshot import Snapshot
+from specs.instances import plain_name
 
 
 def _reports(records: StoredRecords) -> list[StrayReport]:
@@ -35,19 +36,25 @@ def stray_notes(records: StoredRecords) -> Iterator[tuple[bool, str, str, str]]:
     for (server, group), status in sorted(records.group_status.items()):
         owned = records.groups.get(group)
         if status.stray_hold and owned and (owned.owner, owned.epoch) == (server, status.epoch):
-            step = f"make sure that no instance runs there, then: clusterctl clear group/{group}"
-            yield True, f"group/{group}", f"is not started: {status.stray_hold}", step
+            subject = f"group/{plain_name(group)}"
+            step = f"make sure that no instance runs there, then: clusterctl clear {subject}"
+            yield True, subject, f"is not started: {status.stray_hold}", step
     for report in _reports(records):
         for name, error in sorted(report.failed.items()):
             text = f"{report.server} cannot check for a stray instance: {error}"
-            yield False, f"resource/{name}", text, "fix its status check on standby servers"
+            yield (
+                False,
+                f"resource/{plain_name(name)}",
+                text,
+                "fix its status check on standby servers",
+            )
     for name, stray, text in _strays(records):
         failure = f", and cannot be stopped: {stray.error}" if stray.error else ""
         step = "stop the stray instance on that server"
         if not stray.certain:
             step = "stop it if it runs there; a status check must report only on its own server"
         is_second = _is_second(records, name, stray)
-        yield bool(failure) or is_second, f"resource/{name}", text + failure, step
+        yield bool(failure) or is_second, f"resource/{plain_name(name)}", text + failure, step
 
 
 def _is_second(records: StoredRecords, name: str, stray: FoundStray) -> bool:
@@ -81,11 +88,12 @@ def after_resume(records: StoredRecords, paused: Snapshot, resumed: Snapshot) ->
             group = known.spec.group if known else ""
             if group and pause_of_group(paused, group) and not pause_of_group(resumed, group):
                 yield (
-                    f"group/{group}: it is unknown whether {name} runs on {report.server}: {error}"
+                    f"group/{plain_name(group)}: it is unknown whether {plain_name(name)} runs on "
+                    f"{report.server}: {error}"
                 )
     for name, stray, text in _strays(records):
         group = stray.group
         if pause_of_group(paused, group) and not pause_of_group(resumed, group):
             stops = stray.certain and is_superseded(resumed, group, name)
             fate = "is stopped there" if stops and is_proven(resumed, name) else "is left running"
-            yield f"group/{group}: {name} {text}, and {fate}"
+            yield f"group/{plain_name(group)}: {plain_name(name)} {text}, and {fate}"

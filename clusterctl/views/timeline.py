@@ -7,9 +7,11 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from clusterctl.views.instances import in_plain_names
 from clusterctl.views.liveness import fence_reason
 from reconciler.decide.records import EventRecord, Ownership
 from reconciler.events import CATALOGUE
+from specs.instances import is_instance, plain_name, server_of
 
 BEFORE_S = 60.0
 """How long before a decision to look for its causes."""
@@ -40,6 +42,9 @@ _TEXTS: Mapping[str, str] = {
     "group_judged": "{phase}",
     "group_stop_failed": "the group cannot be stopped: {reason}",
     "activation_waits": "the start of the group is delayed: {reason}",
+    "instance_promoted": "{resource} is promoted",
+    "instance_demoted": "{resource} is demoted",
+    "demotion_failed": "{resource} could not be demoted: {reason}",
     "resource_started": "{resource} has started",
     "resource_stopped": "{resource} has stopped",
     "resource_start_failed": "{resource} failed to start: {reason}",
@@ -61,6 +66,9 @@ _TEXTS: Mapping[str, str] = {
 _OF_SERVER = frozenset(
     ("server_suspected", "server_silent", "server_challenged", "server_powered_on")
 ) | frozenset(name for name in _TEXTS if name.startswith("fence_"))
+_OF_INSTANCES = frozenset(
+    ("instance_promoted", "instance_demoted", "demotion_failed", "resource_start_failed")
+)
 _HELD = frozenset(("server_held", "server_hold_ended"))
 _SAME_FROM_ALL = frozenset(("server_suspected", "server_silent", "server_challenged"))
 
@@ -81,6 +89,9 @@ class Step:
             shown["why"] = fence_reason(shown["why"])
         text = _TEXTS.get(event.name, event.name.replace("_", " "))
         words = text.format_map(defaultdict(lambda: "?", shown))
+        if server := server_of(shown.get("group") or shown.get("resource", "")):
+            words = in_plain_names(words, server)
+            words = words if "resource" in shown else f"instance on {server}: {words}"
         took = event.fields.get("duration_ms")
         if isinstance(took, int | float) and took:
             words += f" ({took:.0f} ms)"
@@ -157,9 +168,10 @@ def _is_of_group(event: EventRecord, group: str) -> bool:
     fields = event.fields
     if not is_told(event):
         return False
-    groups = fields.get("groups")
+    groups, named = fields.get("groups"), str(fields.get("group"))
     return (
-        fields.get("group") == group
+        named == group
+        or (event.name in _OF_INSTANCES and plain_name(named) == group)
         or fields.get("target") == f"group/{group}"
         or (isinstance(groups, list) and group in groups)
     )
@@ -183,6 +195,7 @@ def chain_of_server(server: str, events: Sequence[EventRecord]) -> tuple[Step, .
             _is_of_server(event, server, _OF_SERVER | _HELD)
             or (event.name == "group_granted" and event.fields.get("previous_owner") == server)
         )
+        and not is_instance(str(event.fields.get("group")))
     )
 
 

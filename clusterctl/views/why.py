@@ -5,13 +5,16 @@ was not recorded.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
-from typing import Any
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any
 
 from clusterctl.client.objects import Ref
 from clusterctl.views.cluster_state import ClusterState
 from clusterctl.views.cordon import cordon_words, undrain
+from clusterctl.views.events import concerns
 from clusterctl.views.group import GroupView, group_view, iso
+from clusterctl.views.group_model import InstanceView
+from clusterctl.views.instances import attributes_on
 from clusterctl.views.liveness import fence_reason
 from clusterctl.views.maintenance import (
     pause_for,
@@ -22,6 +25,9 @@ from clusterctl.views.stored import StoredRecords
 from clusterctl.views.timeline import Step, chain_of_group, chain_of_monitor, chain_of_server
 from reconciler.decide.records import Candidate, EventRecord, Ownership, Phase, Proof
 from reconciler.decide.records.maintenance import pause_words
+
+if TYPE_CHECKING:
+    from specs.spec_set import SpecSet
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +53,7 @@ class Explanation:
     steps: tuple[Step, ...] = ()
     next_command: str = ""
     more: Mapping[str, str] = field(default_factory=dict)
+    instances: tuple[InstanceView, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
         """Return the JSON document of `why -o json`."""
@@ -77,6 +84,7 @@ class Explanation:
             ],
             "next": self.next_command,
             "more": dict(self.more),
+            **({"instances": [one.to_json() for one in self.instances]} if self.instances else {}),
         }
 
 
@@ -92,6 +100,8 @@ def explain_group(name: str, records: StoredRecords, events: Sequence[EventRecor
         because = (pause_words(pause), *because)
     by = granted.server if granted else (ownership.decided_by if ownership else "")
     at = granted.at_wall if granted else (ownership.since_wall if ownership else 0.0)
+    # An outdated instance only waits for the others.
+    repairs = [one.next_command for one in view.instances if not one.role.is_healthy]
     return Explanation(
         subject=f"group/{name}",
         state=str(view.phase),
@@ -105,9 +115,27 @@ def explain_group(name: str, records: StoredRecords, events: Sequence[EventRecor
         candidates_wall=0.0 if verdict is not None and verdict.candidates else at,
         chosen=None if troubled else view.owner,
         steps=chain_of_group(name, ownership, at, troubled, events),
-        next_command=view.next_command,
+        next_command=view.next_command or next(filter(None, repairs), ""),
         more=_failures(view),
+        instances=view.instances,
     )
+
+
+def _placement(group: str, specs: "SpecSet", records: StoredRecords) -> dict[str, str]:
+    """Return, for each server, how its labels and attributes now meet the `placement` rules."""
+    found = {}
+    rules = specs.groups[group].spec.placement if group in specs.groups else ()
+    for server in specs.eligible_servers(group) if rules else ():
+        labels = specs.servers[server].metadata.labels if server in specs.servers else {}
+        attributes, texts = attributes_on(server, records), []
+        for rule in rules:
+            kind, name = ("label", rule.label) if rule.label else ("attribute", rule.attribute)
+            value = (labels if rule.label else attributes).get(name or "", "not set")
+            wish = "required" if rule.rule == "require" else "preferred"
+            why = rule.mismatch(labels, attributes)
+            texts.append(f"{why} ({wish}: not met)" if why else f"{kind} {name} is {value}")
+        found[f"placement on {server}"] = "; ".join(texts)
+    return found
 
 
 def _granted(
@@ -168,7 +196,11 @@ def explain_resource(
     view = group_view(group, records, [(name, "")])
     resource = next((one for one in view.resources if one.name == name), None)
     of_group = explain_group(group, records, events)
-    own = [event for event in events if event.fields.get("resource") == name]
+    own = [
+        event
+        for event in events
+        if "resource" in event.fields and concerns(event, "Resource", name)
+    ]
     because = [resource.reason] if resource and resource.reason else []
     if resource is not None and resource.stopped:
         because.append("stopped by an operator")
@@ -187,6 +219,7 @@ def explain_resource(
         steps=tuple(Step.of(event) for event in own[-10:]),
         next_command=start if resource and resource.stopped else of_group.next_command,
         more={"restarts": str(resource.restarts)} if resource and resource.restarts else {},
+        instances=view.instances if resource and resource.active_on is not None else (),
     )
 
 
@@ -252,9 +285,14 @@ EXPLAINED_KINDS = ("Group", "Resource", "Server", "Monitor")
 
 
 def explained(ref: Ref, cluster: ClusterState, events: list[EventRecord]) -> Explanation:
-    """Return the explanation of one object. `cluster` must have the specs of its kind."""
+    """Return the explanation of one object. `cluster` must have the specs of its kind.
+
+    A group also needs those of the servers and server groups.
+    """
     if ref.kind == "Group":
-        return explain_group(ref.name, cluster.records, events)
+        told = explain_group(ref.name, cluster.records, events)
+        rules = _placement(ref.name, cluster.specs, cluster.records) if cluster.specs else {}
+        return replace(told, more={**told.more, **rules})
     if ref.kind == "Server":
         return explain_server(ref.name, cluster.records, events)
     if ref.kind == "Monitor":

@@ -11,11 +11,13 @@ from dataclasses import dataclass
 from prometheus_client import Metric, generate_latest
 
 from clusterctl.views.cluster_state import ClusterState
+from clusterctl.views.group_model import Role
 from clusterctl.views.health import Health, cluster_health
 from reconciler.decide.records import MonitorState, Phase, Wanted
 from reconciler.events import CATALOGUE, Severity, severity_of
 from reconciler.ports.store import QUOTA_BYTES, MemberHealth
 from reconciler.sidecar_messages import Gauges
+from specs.instances import is_instance
 
 PREFIX = "clusterctl_"
 METRICS: Mapping[str, tuple[str, str]] = {
@@ -43,6 +45,9 @@ METRICS: Mapping[str, tuple[str, str]] = {
     "group_wanted": ("group", "1 if the group's desired state is online."),
     "group_epoch": ("group", "Increases each time the group is assigned to a server."),
     "group_start_seconds": ("server group", "Duration of the group's last start."),
+    "instance_role": ("server group role", "1 for the role of the group's instance, else 0."),
+    "instance_healthy": ("server group", "0 if an instance that should run does not."),
+    "instance_outdated": ("server group", "1 if the instance still runs with an older spec."),
     "resource_active": ("server group resource", "1 if the resource is running on this server."),
     "resource_restarts_total": ("server group resource", "Number of local restarts."),
     "monitor_healthy": ("server monitor", "0 while the monitor's state is faulty or parked."),
@@ -118,7 +123,8 @@ def _of_agent(me: str, gauges: Gauges) -> Iterator[Sample]:
         for path, heard in paths.items():
             yield "heartbeat_up", (me, peer, path), heard
     for group, serving in gauges.serving.items():
-        yield "group_serving", (me, group), serving
+        if not is_instance(group):
+            yield "group_serving", (me, group), serving
     for event, count in (_COUNTED | gauges.events).items():
         yield "events_total", (me, event, severity_of(event).value), count
 
@@ -139,6 +145,12 @@ def _of_cluster(state: ClusterState, health: Health) -> Iterator[Sample]:
         never_started = not group.epoch and group.phase is Phase.OFFLINE
         yield "group_wanted", (group.name,), group.wanted != Wanted.OFFLINE and not never_started
         yield "group_epoch", (group.name,), group.epoch
+        for instance in group.instances:
+            where = (instance.server, group.name)
+            for role in Role:
+                yield "instance_role", (*where, role.value), instance.role is role
+            yield "instance_healthy", where, instance.role.is_healthy if instance.expected else None
+            yield "instance_outdated", where, instance.outdated
     for ref in state.refs("Notifier"):
         if (delivery := state.records.notices.get(ref.name)) is not None:
             yield "notifier_up", (ref.name,), not delivery.failures
@@ -148,11 +160,13 @@ def _of_cluster(state: ClusterState, health: Health) -> Iterator[Sample]:
 def _of_server(me: str, state: ClusterState, health: Health) -> Iterator[Sample]:
     records = state.records
     for group in health.groups:
+        here = [r for one in group.instances if one.server == me for r in one.resources]
         if group.owner == me and (status := records.group_status.get((me, group.name))):
             yield "group_start_seconds", (me, group.name), _seconds(status.start_ms)
-            for one in group.resources:
-                yield "resource_active", (me, group.name, one.name), one.state == "active"
-                yield "resource_restarts_total", (me, group.name, one.name), one.restarts
+            here += [one for one in group.resources if one.active_on is None]
+        for one in here:
+            yield "resource_active", (me, group.name, one.name), one.state == "active"
+            yield "resource_restarts_total", (me, group.name, one.name), one.restarts
     for where, monitor in records.monitor_status.items():
         if monitor.server == me and monitor.state is not MonitorState.OFFLINE:
             unknown = monitor.state is MonitorState.UNKNOWN

@@ -17,6 +17,13 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} is blocked or has failed."
           next: "clusterctl why group/{{ $labels.group }}"
+      - alert: ClusterctlInstanceDown
+        expr: max by (cluster, group, server) (clusterctl_instance_healthy) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The instance of group {{ $labels.group }} on {{ $labels.server }} does not run."
+          next: "clusterctl why group/{{ $labels.group }}"
       - alert: ClusterctlGroupFlapping
         expr: max by (cluster, group) (changes(clusterctl_group_epoch[1h])) > 3
         labels: {severity: warning}

@@ -91,6 +91,8 @@ missing_packages() {
     dpkg -s $package >/dev/null 2>&1 || printf '%s ' $package
   done
   [ -d /usr/lib/ocf/resource.d/heartbeat ] || printf 'resource-agents '
+  [ -e /usr/lib/ocf/resource.d/pacemaker/Stateful ] || printf 'pacemaker-resource-agents '
+  [ -e /usr/lib/ocf/resource.d/heartbeat/pgsqlms ] || printf 'resource-agents-paf '
   [ "$wish" = long ] || return 0
   for pair in bird:bird2 vtysh:frr named:bind9 dig:bind9-dnsutils avahi-publish:avahi-utils \
     smbd:samba smbclient:smbclient cupsfilter:cups mount.fuse3:fuse3 bindfs:bindfs; do

@@ -9,6 +9,7 @@ import socket
 import sys
 
 TIMEOUT_S = 15.0
+META = "OCF_RESKEY_CRM_meta_"
 UNAVAILABLE = 102
 """The exit code of these tools when their cluster does not answer."""
 
@@ -19,6 +20,7 @@ def main(path: str, tool: str, arguments: list[str]) -> int:
         "tool": tool,
         "arguments": arguments,
         "resource": os.environ.get("OCF_RESOURCE_INSTANCE", ""),
+        "meta": {k.removeprefix(META): v for k, v in os.environ.items() if k.startswith(META)},
     }
     said = b""
     try:

@@ -8,6 +8,8 @@ import getopt
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from reconciler.crm_tools.status_xml import status_xml
+
 UNAVAILABLE = 102
 NO_SUCH = 105
 USAGE = 64
@@ -16,10 +18,6 @@ UNIMPLEMENTED = 3
 CLUSTER = ".cluster"
 """The key for cluster-wide attributes. No server can have this name."""
 
-_SAY = {
-    "cibadmin": "there is no CIB; use clusterctl get -o json",
-    "crm_mon": "use clusterctl status, or clusterctl get -o json",
-}
 _OPTIONS: Mapping[str, tuple[str, str]] = {
     "crm_attribute": (
         "N:l:n:v:U:d:t:s:GDQqpz!",
@@ -36,15 +34,20 @@ _OPTIONS: Mapping[str, tuple[str, str]] = {
         ),
     ),
     "attrd_updater": (
-        "n:v:U:B:N:d:s:S:DQARpq",
-        "name= update= update-both= node= delay= set= delete query all refresh private quiet",
+        "n:v:U:B:N:d:s:S:l:DQARpq",
+        (
+            "lifetime= name= update= update-both= node= delay= set= delete query all refresh "
+            "private quiet"
+        ),
     ),
     "crm_node": ("nqlpi", "name quorum list partition cluster-id"),
+    "crm_mon": ("1Xnr", "one-shot as-xml output-as= inactive group-by-node"),
+    "cibadmin": ("Q", "query"),
     "crm_resource": (
-        "r:p:v:g:d:N:zQqW",
+        "r:p:v:g:d:N:zQqWmB",
         (
             "resource= set-parameter= parameter-value= get-parameter= delete-parameter= node= "
-            "utilization quiet locate"
+            "utilization quiet locate meta ban"
         ),
     ),
 }
@@ -78,17 +81,25 @@ _LETTERS = {
     "list": "l",
     "partition": "p",
     "cluster-id": "i",
+    "ban": "B",
+    "as-xml": "X",
+    "output-as": "X",
+    "one-shot": "1",
 }
-TOOLS = (*_OPTIONS, *_SAY)
+TOOLS = tuple(_OPTIONS)
 
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One tool call by an OCF agent. `resource` is the resource that the agent manages."""
+    """One tool call by an OCF agent. `resource` is the resource that the agent manages.
+
+    `meta` holds the agent's variables `OCF_RESKEY_CRM_meta_*`, without that prefix.
+    """
 
     tool: str
     arguments: Sequence[str]
     resource: str = ""
+    meta: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +107,7 @@ class ClusterView:
     """The cluster state that tool calls depend on.
 
     `attributes` are keyed by server (or `CLUSTER`) and name. `owners` are the servers on which
-    resources run.
+    resources run. `instances` has the role on each server of the resources that run everywhere.
     """
 
     me: str
@@ -105,6 +116,7 @@ class ClusterView:
     has_quorum: bool
     attributes: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     owners: Mapping[str, str] = field(default_factory=dict)
+    instances: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,19 +131,22 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The tool's output and exit code, to be returned after `change` was stored."""
+    """The tool's output and exit code, to be returned after `change` was stored.
+
+    `fails` asks to treat the caller's instance as failed.
+    """
 
     code: int = 0
     output: str = ""
     errors: str = ""
     change: Change | None = None
+    fails: bool = False
 
 
 def answer(call: Call, view: ClusterView) -> Answer:
     """Return the output, exit code and attribute change that result from a tool call."""
     if call.tool not in _OPTIONS:
-        hint = _SAY.get(call.tool, "clusterctl does not know it")
-        return Answer(UNIMPLEMENTED, errors=f"{call.tool}: not here: {hint}\n")
+        return Answer(UNIMPLEMENTED, errors=f"{call.tool}: not here: clusterctl does not know it\n")
     short, long = _OPTIONS[call.tool]
     try:
         found, rest = getopt.gnu_getopt(list(call.arguments), short, long.split())
@@ -232,6 +247,17 @@ def _crm_node(_: Call, options: Mapping[str, str], view: ClusterView) -> Answer:
 
 def _crm_resource(call: Call, options: Mapping[str, str], view: ClusterView) -> Answer:
     resource = options.get("r") or call.resource
+    if "B" in options and (resource, options.get("N", view.me)) == (call.resource, view.me):
+        return Answer(fails=True)
+    if "m" in options and "g" in options and resource == call.resource:
+        value = call.meta.get(options["g"].replace("-", "_"))
+        return _nothing(call, options["g"]) if value is None else Answer(output=f"{value}\n")
+    if "W" in options and view.instances.get(resource):
+        marks = {"primary": " Promoted"}
+        rows = (
+            f"{server}{marks.get(role, '')}" for server, role in view.instances[resource].items()
+        )
+        return Answer(output="".join(f"resource {resource} is running on: {row}\n" for row in rows))
     if "W" in options:
         if resource not in view.owners:
             return Answer(output=f"resource {resource} is NOT running\n")
@@ -247,10 +273,27 @@ def _crm_resource(call: Call, options: Mapping[str, str], view: ClusterView) -> 
     return Answer(output=f"{value}\n") if value is not None else _nothing(call, name)
 
 
+def _crm_mon(call: Call, options: Mapping[str, str], view: ClusterView) -> Answer:
+    if options.get("X") not in ("", "xml"):
+        text = f"{call.tool}: only XML is supported; use clusterctl status\n"
+        return Answer(UNIMPLEMENTED, errors=text)
+    single = {name: {server: "started"} for name, server in view.owners.items()}
+    return Answer(output=status_xml(view.servers, view.online, {**single, **view.instances}))
+
+
+def _cibadmin(call: Call, options: Mapping[str, str], _: ClusterView) -> Answer:
+    """Return an empty CIB. Agents pass it on to `crm_mon`, which does not read it."""
+    if not {"Q", "G"} & set(options):
+        return Answer(UNIMPLEMENTED, errors=f"{call.tool}: there is no CIB to change\n")
+    return Answer(output='<cib validate-with="none"><configuration/><status/></cib>\n')
+
+
 _ANSWERS: Mapping[str, Callable[[Call, Mapping[str, str], ClusterView], Answer]] = {
     "crm_attribute": _crm_attribute,
     "crm_master": _crm_master,
     "attrd_updater": _attrd_updater,
     "crm_node": _crm_node,
+    "crm_mon": _crm_mon,
+    "cibadmin": _cibadmin,
     "crm_resource": _crm_resource,
 }

@@ -49,6 +49,7 @@ from reconciler.decide.ownership.case import (
     with_late_reset,
 )
 from reconciler.decide.ownership.cut_off import cut_off_event, with_cut_addresses
+from reconciler.decide.ownership.instance_plan import plan_instance
 from reconciler.decide.ownership.paused import unless_paused
 from reconciler.decide.ownership.placement import Owners
 from reconciler.decide.ownership.plan import plan_deleted, plan_group
@@ -93,6 +94,7 @@ from reconciler.decide.servers.store_leader import POLL_INTERVAL_S, better_leade
 from reconciler.decide.servers.store_life import doubt, forget_owner, plan_store, waiting
 from reconciler.decide.settled import Settled
 from reconciler.decide.snapshot import Snapshot, Stored
+from specs.instances import is_instance, plain_name
 
 # A transaction also compares and reads back what it depends on; etcd's default limit is 128.
 WRITES_PER_DECISION = 25
@@ -335,7 +337,9 @@ def _group(
 ) -> tuple[GroupPlan, GroupCase]:
     stored = snapshot.ownerships.get(name)
     record = stored.record if stored else None
-    failures = () if name in operations.cleared else new_failures(snapshot, record, name)
+    failures = (
+        () if plain_name(name) in operations.cleared else new_failures(snapshot, record, name)
+    )
     case = GroupCase(
         snapshot=snapshot,
         keys=keys,
@@ -365,7 +369,11 @@ def _group(
         return GroupPlan(ownership=forgotten, keep_verdict=True), case
     if case.operation and waits_for_target(snapshot, snapshot.operations[case.operation.id]):
         return GroupPlan(keep_verdict=True), case  # nor may a drain send it elsewhere meanwhile
-    return with_cut_addresses(case, unless_paused(case, plan_group(case))), case
+    return with_cut_addresses(case, unless_paused(case, _plan(case))), case
+
+
+def _plan(case: GroupCase) -> GroupPlan:
+    return plan_instance(case) if is_instance(case.name) else plan_group(case)
 
 
 def _while_maybe_replaced(case: GroupCase, reason: str) -> GroupPlan:
@@ -375,7 +383,7 @@ def _while_maybe_replaced(case: GroupCase, reason: str) -> GroupPlan:
     to another server.
     """
     if case.record is not None and _is_here(case.snapshot, case.record):
-        plan = unless_paused(case, plan_group(case))
+        plan = unless_paused(case, _plan(case))
         is_stop = case.operation is not None and case.operation.kind is OperationKind.STOP
         if is_stop or (plan.ownership is None and not plan.leaves):
             return plan
@@ -396,6 +404,14 @@ def _without_specs(known: Snapshot, keys: Keys) -> list[Write]:
         gone = forget_owner(known, keys, name) if known_case else None
         gone = gone or (plan_deleted(known, keys, name) if known_case else None)
         writes.extend([gone] if gone else [])
+    for name, stored in sorted(known.verdicts.items()):
+        # Views list a group's instances from these records.
+        if (
+            is_instance(name)
+            and name not in known.specs.groups
+            and len(writes) < WRITES_PER_DECISION
+        ):
+            writes.append(Write(keys.verdict(name), None, stored.mod_revision, None))
     return writes
 
 

@@ -1,15 +1,16 @@
 """Derives the specs that decisions use from the specs that the user applied."""
 
 from reconciler.decide.mirrors.hybrid import with_standby_sides
+from reconciler.decide.roles.derived import with_instances
 from reconciler.decide.snapshot import Specs
 from specs.spec_set import SpecSet
 
 
 def specs_of(found: SpecSet, revision: int) -> Specs | None:
-    """Return the applied specs plus the standby groups of hybrid disks; None without a Cluster."""
+    """Return the applied specs with their derived groups; None without a Cluster."""
     if found.cluster is None:
         return None
-    return with_standby_sides(
+    sides = with_standby_sides(
         Specs(
             revision=revision,
             cluster=found.cluster,
@@ -22,3 +23,4 @@ def specs_of(found: SpecSet, revision: int) -> Specs | None:
             listeners=dict(found.listeners),
         )
     )
+    return with_instances(sides)

@@ -132,6 +132,9 @@ class Keys:
     def attributes(self, place: str) -> str:
         return f"{self.root}run/attributes/{place}"
 
+    def change(self, group: str) -> str:
+        return f"{self.root}run/changes/{group}"
+
     def delivery(self, notifier: str) -> str:
         return f"{self.root}run/notices/{notifier}"
 

@@ -21,6 +21,7 @@ from reconciler.decide.servers.health import illness_of
 from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.servers.reach import losses
 from reconciler.decide.snapshot import Snapshot, Specs, Stored
+from specs.instances import plain_name
 
 TRUST_S = 5.0
 
@@ -101,6 +102,9 @@ def _stands_alone(case: GroupCase) -> bool:
     """Return whether the group's placement depends only on its own records and on its owner."""
     specs, name = case.snapshot.specs, case.name
     if name in specs.pairings or name in specs.relations.leader or name in specs.relations.apart:
+        return False
+    spec = case.spec
+    if plain_name(name) in specs.cloned or spec.with_instance or spec.placement or spec.stops_with:
         return False
     listed = specs.servers_of(name)
     return case.owner in (listed[:1] if case.spec.failback == "auto" else listed)

@@ -46,6 +46,7 @@ from reconciler.decide.records.notices import Delivery, PostedFailure
 from reconciler.decide.records.pair import Spare, Vote
 from reconciler.decide.records.preparations import Prepared
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
+from reconciler.decide.records.roles import RoleChange
 from reconciler.decide.records.servers import MemberRestart
 from reconciler.decide.records.strays import StrayReport
 from specs.cluster import Cluster, Timing
@@ -71,6 +72,18 @@ class Stored(Generic[R]):
     seen_at: float
 
 
+@dataclass(frozen=True, slots=True)
+class Cloned:
+    """The resources of a group that run on every server, by the names that the user gave them.
+
+    `promotable` is the one with roles, or "". `one_primary` means that only the owner promotes it.
+    """
+
+    resources: tuple[str, ...]
+    promotable: str = ""
+    one_primary: bool = False
+
+
 @dataclass(frozen=True)
 class Specs:
     """The spec objects of the latest revision, by name.
@@ -89,6 +102,8 @@ class Specs:
     listeners: Mapping[str, Listener] = field(default_factory=dict)
     pairings: Mapping[str, Pairing] = field(default_factory=dict)
     """The groups with a hybrid disk, and those derived from them; see `mirrors.hybrid`."""
+    cloned: Mapping[str, "Cloned"] = field(default_factory=dict)
+    """The groups with resources that run on every server; see `roles.derived`."""
 
     @cached_property
     def timing(self) -> Timing:
@@ -407,6 +422,7 @@ class Snapshot:
     posts: Mapping[str, Stored[PostedFailure]] = field(default_factory=dict)
     inquiries: Mapping[str, Stored[Inquiry]] = field(default_factory=dict)
     attributes: Mapping[str, Stored[Attributes]] = field(default_factory=dict)
+    changes: Mapping[str, Stored[RoleChange]] = field(default_factory=dict)
     mirror_status: Mapping[tuple[str, str], MirrorStatus] = field(default_factory=dict)
     awaits_disks: bool = False  # False in forecasts, where no report on a new mirror will arrive
     readiness: Mapping[str, ServerReadiness] = field(default_factory=dict)

@@ -51,6 +51,7 @@ def look(name: str) -> Mapping[str, Any]:
         "node": node,
         "number": number,
         "uses": [*reasons, what] if what else reasons,
+        "content": [*device.partitioning(node), *filter(None, [what])],
         "taken": device.is_taken(node),
         **_paths(units),
         "units": len(units),

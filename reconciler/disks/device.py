@@ -89,14 +89,25 @@ def uses(node: str) -> Iterator[str]:
     holders = sorted(_listed(f"{folder}/holders"))
     if holders:
         yield f"the device is part of {', '.join(holders)}"
-    parts = [name for name in _listed(folder) if os.path.exists(f"{folder}/{name}/partition")]
-    if parts:
-        yield f"the device has partitions ({', '.join(sorted(parts))})"
+    yield from partitioning(node)
     if number == _root_number():
         yield "the device holds the root file system"
-    line = in_fstab(node)
+    line = in_fstab(node) or next(filter(None, map(in_fstab, partitions(node))), 0)
     if line:
         yield f"line {line} of /etc/fstab mounts the device; add noauto, or remove the line"
+
+
+def partitions(node: str) -> list[str]:
+    """Return the nodes of a device's partitions."""
+    folder = f"{SYS}/{number_of(node)}"
+    names = sorted(_listed(folder))
+    return [f"/dev/{name}" for name in names if os.path.exists(f"{folder}/{name}/partition")]
+
+
+def partitioning(node: str) -> Iterator[str]:
+    """Yield a sentence about the device's partitions, if it has any."""
+    if parts := partitions(node):
+        yield f"the device has partitions ({', '.join(map(os.path.basename, parts))})"
 
 
 def content(node: str) -> tuple[str, int | None]:

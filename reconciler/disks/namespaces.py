@@ -7,6 +7,7 @@ our privileges. Entering a namespace requires a process with a single thread.
 import ctypes
 import os
 import re
+import stat
 import struct
 from collections.abc import Iterator, Set
 from contextlib import contextmanager, suppress
@@ -18,6 +19,7 @@ _MS_REC, _MS_PRIVATE = 0x4000, 0x40000
 _MNT_DETACH, _UMOUNT_NOFOLLOW = 2, 8
 _AT_FDCWD, _AT_NO_AUTOMOUNT, _AT_STATX_DONT_SYNC = -100, 0x800, 0x4000
 _STATX = struct.Struct("136xIIQ104x")  # stx_dev_major, stx_dev_minor, stx_mnt_id
+_STATX_NODE = struct.Struct("28xH98xII120x")  # stx_mode, stx_rdev_major, stx_rdev_minor
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,6 +134,15 @@ def users(devices: Set[int], mount_ids: Set[int], but: Set[int] = frozenset()) -
             if any(device in devices or mount in mount_ids for device, mount in files):
                 found.add(pid)
     return found
+
+
+def block_device(path: str) -> int | None:
+    """Return the number of the block device at a path, or None. No file server is asked."""
+    result = ctypes.create_string_buffer(_STATX_NODE.size)
+    if _LIBC.statx(_AT_FDCWD, os.fsencode(path), _AT_STATX_DONT_SYNC | _AT_NO_AUTOMOUNT, 0, result):
+        return None
+    mode, major, minor = _STATX_NODE.unpack(result.raw)
+    return os.makedev(major, minor) if stat.S_ISBLK(mode) else None
 
 
 def _identity(path: str) -> tuple[int, int]:

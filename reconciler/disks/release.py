@@ -72,13 +72,13 @@ class Release:
         for mount in filter(is_copy, namespaces.own_mounts()):
             raise StillHeld(f"{disk} is still mounted on {mount.directory}")
         self._remove_copies(is_copy, devices)
-        if not _wait(is_free, SETTLE_S):
+        if not wait(is_free, SETTLE_S):
             self._remove_hidden_copies(is_copy, devices, directories)
             self._end_namespaces(is_copy)
-        if not _wait(is_free, FREE_TIMEOUT_S):
+        if not wait(is_free, FREE_TIMEOUT_S):
             # Last, because the paths of an overlay's layers may be those of another namespace.
             self._remove_copies(lambda mount: _is_overlay_on(mount, directories), set())
-        if not _wait(is_free, max(SETTLE_S, deadline - time.monotonic())):
+        if not wait(is_free, max(SETTLE_S, deadline - time.monotonic())):
             os.sync()  # a failed stop may reset the server
             raise StillHeld(f"{disk} is still in use on this server{_holders(is_copy)}")
 
@@ -106,7 +106,7 @@ class Release:
         # Detaching a peer may propagate to our own mount, whose users would then go on unseen.
         has_peer = ours.peers and any(m.peers == ours.peers for _, m in _copies(is_copy))
         if has_peer or bound:
-            self._end(lambda: namespaces.users(set(), {mount.id for mount in (ours, *bound)}))
+            self.end(lambda: namespaces.users(set(), {mount.id for mount in (ours, *bound)}))
         self._remove_copies(is_copy, set())
         for mount in reversed(bound):
             namespaces.detach(namespaces.own_namespace(), mount)
@@ -136,7 +136,7 @@ class Release:
             self._remove_hidden_copies(is_copy, set(), [directory])
         if force:
             self._end_namespaces(is_copy)
-        if not _wait(lambda: not _copies(is_copy), SETTLE_S):
+        if not wait(lambda: not _copies(is_copy), SETTLE_S):
             raise StillHeld(f"{directory} is still in use on this server{_holders(is_copy)}")
 
     def _end_detached_users(self, ours: Mount) -> None:
@@ -146,7 +146,7 @@ class Release:
         # If another directory of the file system is mounted too, they may be users of that.
         if all(_is_within(mount.subtree, ours.subtree) for mount in listed):
             ids = {mount.id for mount in listed}
-            self._end(lambda: namespaces.users({ours.device}, set(), but=ids))
+            self.end(lambda: namespaces.users({ours.device}, set(), but=ids))
 
     def _remove_hidden_copies(
         self, is_copy: Callable[[Mount], bool], devices: set[int], directories: Sequence[str]
@@ -160,7 +160,7 @@ class Release:
         if not ids and not devices:
             return
         # End the users first, so that they can still save their files.
-        self._end(lambda: namespaces.users(devices, ids))
+        self.end(lambda: namespaces.users(devices, ids))
         # Detaching a mount may uncover another copy.
         while sum(namespaces.detach(space, mount) for space, mount in _copies(is_copy)):
             pass
@@ -170,9 +170,14 @@ class Release:
 
         The only alternative would be to reset the server.
         """
-        self._end(lambda: {p for s, _ in _copies(is_copy) if 1 not in s.pids for p in s.pids})
+        self.end(lambda: {p for s, _ in _copies(is_copy) if 1 not in s.pids for p in s.pids})
 
-    def _end(self, find: Callable[[], set[int]]) -> None:
+    def report(self) -> str:
+        """Return a description of the signalled processes."""
+        return ", ".join(f"{name} ({pid})" for pid, name in sorted(self.ended.items()))
+
+    def end(self, find: Callable[[], set[int]]) -> None:
+        """Terminate, then kill, the processes that `find` returns. Raises `StillHeld`."""
         spared = {1, os.getpid(), os.getppid()}
         for number, timeout in ((signal.SIGTERM, self._grace_s), (signal.SIGKILL, KILL_TIMEOUT_S)):
             pids = find() - spared
@@ -180,7 +185,7 @@ class Release:
                 with suppress(OSError), open(f"/proc/{pid}/comm", errors="replace") as name:
                     self.ended[pid] = name.read().strip()
                     os.kill(pid, number)
-            if not pids or _wait(lambda: not find() - spared, timeout):
+            if not pids or wait(lambda: not find() - spared, timeout):
                 return
         raise StillHeld(f"processes that use the file system could not be killed: {sorted(pids)}")
 
@@ -282,7 +287,8 @@ def _is_within(path: str, directory: str) -> bool:
     return f"{path}/".startswith(f"{directory.rstrip('/')}/")
 
 
-def _wait(condition: Callable[[], bool], timeout_s: float) -> bool:
+def wait(condition: Callable[[], bool], timeout_s: float) -> bool:
+    """Wait until `condition` holds. Return False after `timeout_s`."""
     deadline = time.monotonic() + timeout_s
     while not condition():
         if time.monotonic() >= deadline:
@@ -314,7 +320,7 @@ def main(argument: str) -> int:
     except (StillHeld, OSError) as error:
         sys.stdout.write(str(error))
         return 1
-    sys.stdout.write(", ".join(f"{name} ({pid})" for pid, name in sorted(release.ended.items())))
+    sys.stdout.write(release.report())
     return 0
 
 

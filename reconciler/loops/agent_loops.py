@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from reconciler.decide.actions import LocalWant
 from reconciler.decide.hearing import PeersView
+from reconciler.decide.roles.derived import instance_of, read_saved
 from reconciler.decide.snapshot import Specs
 from reconciler.loops.act import CoordinationLoop, LocalLoop
 from reconciler.loops.confirming import ConfirmLoop
@@ -22,6 +23,7 @@ from reconciler.loops.monitors import MonitorLoop, TakeSample
 from reconciler.loops.preparation import Preparation
 from reconciler.loops.readiness import ReadinessLoop, StartChecks
 from reconciler.loops.recovery_script import RunScript
+from reconciler.loops.roles import Roles
 from reconciler.loops.self_tests import SelfTests
 from reconciler.loops.session import AnswerLoop, RereadLoop, SessionLoop
 from reconciler.loops.standby import StandbyLoop
@@ -33,6 +35,7 @@ from reconciler.ports.power import Power
 from reconciler.ports.specs import SpecSource
 from reconciler.ports.store_failover import StoreFailover
 from specs.document import Metadata
+from specs.instances import plain_name, server_of, without_action
 from specs.resource import Resource, ResourceSpec
 
 
@@ -70,6 +73,11 @@ class AgentLoops:
         self.runners: dict[str, GroupRunner] = {}
         self.adopted = asyncio.Event()
         self._runner_tasks: asyncio.TaskGroup | None = None
+        self._role_task: asyncio.Task[None] | None = None
+        self.roles = Roles(
+            state, ports.make_driver, self.runners, lambda: not self.adopted.is_set()
+        )
+        state.held_resources = self._held_resources
         self.tests = SelfTests(state, ports.power)
         self.fences = FenceLoop(state, ports.power, ports.prober)
         self._store_failover = StoreFailoverLoop(state, ports.store_failover)
@@ -79,7 +87,7 @@ class AgentLoops:
         self._session = SessionLoop(state, ports.version)
         self._answer = AnswerLoop(state)
         self._confirm = ConfirmLoop(state)
-        self._preparation = Preparation(state, ports.make_driver)
+        self._preparation = Preparation(state, self.roles.driver)
         self._local.prepare = self._preparation.begin
         self._status = StatusLoop(state, lambda: self.runners, self.tests.results, ports.version)
         self._local.until_stored = self._status.until_stored
@@ -148,11 +156,14 @@ class AgentLoops:
                 )
             for name, spec in started["resources"].items():
                 try:
-                    resources[name] = self._ports.read_resource(spec)
+                    resources[name] = read_saved(spec, self._ports.read_resource)
                 except (ValueError, TypeError, KeyError) as error:
                     # The resource may run, so keep it with an unknown type. It can only be stopped.
-                    unknown = ResourceSpec(group=group, type="unknown")
-                    resources[name] = Resource(metadata=Metadata(name=name), spec=unknown)
+                    unknown = ResourceSpec(group=plain_name(group), type="unknown")
+                    kept = Resource(metadata=Metadata(name=plain_name(name)), spec=unknown)
+                    resources[name] = (
+                        instance_of(kept, server) if (server := server_of(name)) else kept
+                    )
                     self.state.events.emit(
                         "remembered_unreadable", group=group, resource=name, error=str(error)
                     )
@@ -174,6 +185,9 @@ class AgentLoops:
 
     def group_of(self, resource: str) -> str:
         """Return the group of a resource that runs here or is in the specs, or ""."""
+        if promoted := self.roles.promoted_in(resource):
+            return promoted
+        resource = without_action(resource)
         known = self.state.specs.resources.get(resource) if self.state.specs else None
         if known and (usual := self.runners.get(known.spec.group)) and resource in usual.slots:
             return known.spec.group
@@ -181,6 +195,10 @@ class AgentLoops:
             if resource in runner.slots:
                 return group
         return known.spec.group if known else ""
+
+    def _held_resources(self, group: str) -> Mapping[str, Resource]:
+        slots = self.runners[group].slots if group in self.runners else {}
+        return {name: slot.resource for name, slot in slots.items()}
 
     def _set_wants(self, wants: Mapping[str, LocalWant]) -> None:
         for group, want in wants.items():
@@ -192,6 +210,8 @@ class AgentLoops:
             self.fences.forget_devices()
             self.tests.forget()
             self.state.use_specs(specs)
+            if specs.cloned and self._role_task is None and self._runner_tasks is not None:
+                self._role_task = self._runner_tasks.create_task(self.roles.run())
             self._ports.on_specs(specs)
             self.state.events.emit("specs_read", revision=specs.revision)
             self.state.wake()

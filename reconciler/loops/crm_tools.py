@@ -4,7 +4,8 @@ Their attributes are kept in the store. `reconciler.crm_tools.commands` interpre
 """
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 from reconciler import json_lines
@@ -18,20 +19,27 @@ from reconciler.crm_tools.commands import (
     answer,
 )
 from reconciler.decide.records.agent_metadata import Attributes
+from reconciler.decide.roles.tools import instance_roles, right_to_write
 from reconciler.decide.servers.membership import Standing, hears_majority, standing
 from reconciler.decide.snapshot import Snapshot
-from reconciler.loops.owned_records import NotRead, read_record
+from reconciler.loops.owned_records import TIMEOUT_S, NotRead, read_record
 from reconciler.loops.state import AgentState
 from reconciler.ports.store import Put, StoreError, Transaction, Unchanged
+from specs.instances import is_instance
 
 TRIES = 5
 
 
 class CrmTools:
-    """Answers the calls of tools such as crm_attribute, on a socket that only root can open."""
+    """Answers the calls of tools such as crm_attribute, on a socket that only root can open.
 
-    def __init__(self, state: AgentState, path: Path) -> None:
-        self._state, self._path = state, path
+    `fail` marks this server's instance of a resource as failed, and returns whether there is one.
+    """
+
+    def __init__(
+        self, state: AgentState, path: Path, fail: Callable[[str, str], bool] = lambda *_: False
+    ) -> None:
+        self._state, self._path, self._fail = state, path, fail
 
     async def run(self) -> None:
         """Listen on the socket and answer calls. Never returns."""
@@ -45,7 +53,8 @@ class CrmTools:
         try:
             said = await json_lines.receive(reader)
             arguments = [str(each) for each in said["arguments"]]
-            call = Call(str(said["tool"]), arguments, str(said.get("resource", "")))
+            meta = {str(name): str(value) for name, value in dict(said.get("meta", {})).items()}
+            call = Call(str(said["tool"]), arguments, str(said.get("resource", "")), meta)
             found = await self.answer(call)
             told = {"code": found.code, "output": found.output, "errors": found.errors}
             writer.write(json_lines.encode(told))
@@ -57,34 +66,55 @@ class CrmTools:
 
     async def answer(self, call: Call) -> Answer:
         """Handle one call, and return its response once its change is stored."""
+        if call.meta.get("notify") == "true":
+            await self._read_attributes()
         snapshot = self._state.snapshot()
         if snapshot is None:
             return _not_now(call, "this server has not read the cluster's specs yet")
         found = answer(call, view_of(snapshot))
-        if found.change is not None and (problem := await self._store(snapshot, found.change)):
+        if found.fails and not self._fail(
+            call.resource, "its agent has banned it from this server"
+        ):
+            return _not_now(call, f"{call.resource} has no instance with a role on this server")
+        if found.change is not None and (
+            problem := await self._store(snapshot, call, found.change)
+        ):
             return _not_now(call, problem)
         return found
 
-    async def _store(self, snapshot: Snapshot, change: Change) -> str:
+    async def _read_attributes(self) -> None:
+        """Update the cached attributes: instances exchange values between two notifications."""
+        state = self._state
+        with suppress(StoreError):  # without the store nothing can have changed
+            listing = await state.store.list(state.keys.attributes(""), timeout_s=TIMEOUT_S)
+            for item in listing.items:
+                state.cache.put(item.key, item, listing.revision)
+
+    async def _store(self, snapshot: Snapshot, call: Call, change: Change) -> str:
         """Store an attribute change. Return "" on success, or the reason for the failure."""
         if change.where != CLUSTER and change.where not in snapshot.specs.servers:
             return f"there is no server {change.where}"
         state, key = self._state, self._state.keys.attributes(change.where)
         problem = "other writers keep changing the same attributes"
         for _ in range(TRIES):
+            if (rights := right_to_write(state.snapshot() or snapshot, call.resource)) is None:
+                return "this server's instance has been deposed"
             try:
                 revision, known = await read_record(state, key, Attributes)
                 new = changed(known or Attributes(), change, _boot_of(snapshot, change.where))
                 if known is not None and new == known:
                     return ""
                 value = new.model_copy(update={"nonce": state.nonce()}).to_bytes()
-                writes = Transaction((Unchanged(key, revision),), (Put(key, value),), key)
+                compared = tuple(Unchanged(*each) for each in ((key, revision), *rights))
+                writes = Transaction(compared, (Put(key, value),), key)
                 result = await state.store.commit(writes)
             except (NotRead, StoreError) as error:
                 return str(error)
             if result.succeeded:
                 state.cache.apply_own(key, value, result.revision)
                 return ""
+            for name, item in result.found.items():
+                state.cache.put(name, item, result.revision)
         return problem
 
 
@@ -97,14 +127,16 @@ def view_of(snapshot: Snapshot) -> ClusterView:
         online=tuple(s for s in servers if standing(snapshot, s) is Standing.ONLINE),
         has_quorum=hears_majority(snapshot),
         attributes={
-            place: _present(stored.record, _boot_of(snapshot, place))
+            place: stored.record.in_boot(_boot_of(snapshot, place))
             for place, stored in snapshot.attributes.items()
         },
         owners={
             name: stored.record.owner
             for name, resource in snapshot.specs.resources.items()
             if (stored := snapshot.ownerships.get(resource.spec.group)) and stored.record.owner
+            if not is_instance(name)
         },
+        instances=instance_roles(snapshot),
     )
 
 
@@ -116,10 +148,6 @@ def changed(record: Attributes, change: Change, boot_id: str) -> Attributes:
     if change.value is not None:
         (kept if change.kept else passing)[change.name] = change.value
     return record.model_copy(update={"boot_id": boot_id, "kept": kept, "passing": passing})
-
-
-def _present(record: Attributes, boot_id: str) -> Mapping[str, str]:
-    return {**record.kept, **(record.passing if record.boot_id == boot_id else {})}
 
 
 def _boot_of(snapshot: Snapshot, place: str) -> str:

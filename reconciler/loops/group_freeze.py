@@ -3,6 +3,7 @@
 See `pulse.freezing`.
 """
 
+from reconciler.decide.local.rights import frozen_with
 from reconciler.loops.resource_slot import ResourceSlot
 from reconciler.loops.state import AgentState
 from reconciler.ports.driver import Observation
@@ -20,12 +21,17 @@ class GroupFreeze:
     @property
     def is_on(self) -> bool:
         """Whether the group is frozen."""
-        return self._group in self._state.peers.view().frozen
+        return not self._state.peers.view().frozen.isdisjoint(self._names)
+
+    @property
+    def _names(self) -> tuple[str, ...]:
+        return frozen_with(self._state.specs, self._group)
 
     @property
     def thawed_at(self) -> float:
         """The time at which the group's frozen processes were last resumed."""
-        return self._state.peers.view().thawed_at.get(self._group, float("-inf"))
+        thawed = self._state.peers.view().thawed_at
+        return max(thawed.get(name, float("-inf")) for name in self._names)
 
     async def until_thawed(self) -> None:
         while self.is_on:
@@ -40,7 +46,7 @@ class GroupFreeze:
             await self.until_thawed()
             began, stalls = self._state.clock.now(), self._state.stalls()
             observation = await slot.observe()
-            frozen = self._state.peers.view().was_frozen(began, self._group)
+            frozen = any(self._state.peers.view().was_frozen(began, name) for name in self._names)
             if not frozen and self._state.stalls() == stalls:
                 return observation
             # The next check must begin after the thaw; an immediate one would be discarded
@@ -54,5 +60,5 @@ class GroupFreeze:
         """
         until = self._state.clock.now() + END_S
         while self.is_on and self._state.clock.now() < until:
-            self._state.peers.end_frozen((self._group,))
+            self._state.peers.end_frozen(self._names)
             await self._state.clock.sleep(POLL_S)

@@ -21,6 +21,7 @@ from reconciler.loops.group_freeze import GroupFreeze
 from reconciler.loops.group_pause import GroupPause
 from reconciler.loops.group_slots import GroupSlots, MakeDriver
 from reconciler.loops.group_start import GroupStart
+from reconciler.loops.instance_specs import pinned, require_no_twin
 from reconciler.loops.resource_slot import UNKNOWN_PAUSE_S, ResourceSlot, first_change
 from reconciler.loops.start_order import is_storage, wanted, why_unwanted, with_dependents
 from reconciler.loops.state import AgentState
@@ -65,6 +66,7 @@ class GroupRunner:
         self._unwanted: list[str] = []  # why resources stay stopped with another one
         self._stale: list[str] = []  # could not be stopped before the repair of their storage
         self._migrating, self._migrated_to = False, ""
+        self._is_outdated = False
         self._has_started = bool(adopted)  # any resource, in this boot
         self._asked: tuple[str | None, str] | None = None
         self._settled, self._settled_at = False, state.clock.now()
@@ -104,6 +106,10 @@ class GroupRunner:
             self._want, self._revision = want, revision
             (self._resumed.clear if self._is_paused() else self._resumed.set)()
             self._kick.set()
+
+    @property
+    def wanted(self) -> Want | None:
+        return self._want.want if self._want else None
 
     @property
     def is_settled(self) -> bool:
@@ -292,6 +298,7 @@ class GroupRunner:
         self._here.rested.clear()
         self._start.begin_epoch()
         self.failure = self.stuck = ""
+        self._is_outdated = False
         self._left, self._migrated_to = (), ""
         self._epoch = want.epoch
         self._set_phase(Phase.STARTING)
@@ -303,6 +310,8 @@ class GroupRunner:
             # The grant arrived before the specs. An unknown group must not count as one that is up.
             raise PermitExpired("this server has not read the group's specs yet")
         resources = wanted(self._specified(), want.stopped_resources)
+        older = pinned(resources, self._here.running(), self._start.came_up.__contains__)
+        resources, self._is_outdated = resources | older, bool(older)
         self._unwanted = why_unwanted(self._specified(), want.stopped_resources)
         await self._gate.require_open(resources)
         known = {**resources, **self._here.rested}
@@ -321,6 +330,7 @@ class GroupRunner:
             ran = [name for name in gone if self._start.has_run(name)]
             ending = {*gone, *with_dependents(ran, self._here.running())}
             await self._deactivate_all(want, ending)
+        require_no_twin(self._state, resources)
         await self._start.find_survivors(resources, want)
         began = self._state.clock.now()
         missing = [name for name in resources if not self._here.is_up(name)]
@@ -695,6 +705,7 @@ class GroupRunner:
             "proven": dict(self._start.came_up),
             "stuck": self.stuck,
             "stray_hold": self._gate.hold or None,
+            "outdated": self._is_outdated or None,
             "failover": self._state.failovers.get(self.group),
         }
         # This is called at each change on this server, so return the same record while nothing

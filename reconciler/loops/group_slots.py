@@ -6,7 +6,7 @@ from typing import Any
 
 from reconciler.loops.failed_storage import kill_without_storage
 from reconciler.loops.resource_slot import ResourceSlot
-from reconciler.loops.start_order import levels
+from reconciler.loops.start_order import stop_levels
 from reconciler.loops.state import AgentState
 from reconciler.ports.driver import Driver, Permit, ResourceError, ResourceState
 from specs.resource import Resource
@@ -121,11 +121,11 @@ class GroupSlots:
         """
         running, self.unstopped = self.running(), ()
         try:
-            order = levels(running)
+            order = stop_levels(running)
         except ResourceError:
             # Old and new specs together may contain a cycle. That must not prevent the stop.
-            order = (tuple(sorted(running)),)
-        for level in reversed(order):
+            order = [tuple(sorted(running))]
+        for level in order:
             chosen = [name for name in level if name in names]
             results = await asyncio.gather(
                 *(self._stop(name, epoch, retries) for name in chosen), return_exceptions=True
@@ -160,10 +160,7 @@ class GroupSlots:
         self, resources: Mapping[str, Resource], epoch: int, came_up: Mapping[str, str]
     ) -> None:
         """Save the list of started resources to disk for the next agent. Raises `ResourceError`."""
-        dumped: dict[str, Any] = {
-            name: resource.model_dump(mode="json", by_alias=True)
-            for name, resource in resources.items()
-        }
+        dumped = {name: _for_older_agents(resource) for name, resource in resources.items()}
         try:
             policy = self._state.store_loss[self.group] = self._state.policy_of(self.group)
             started = {"epoch": epoch, "resources": dumped, "on_store_loss": policy}
@@ -185,3 +182,11 @@ class GroupSlots:
         """End the resources' background tasks without stopping the resources."""
         for slot in self.slots.values():
             await slot.driver.close()
+
+
+def _for_older_agents(resource: Resource) -> dict[str, Any]:
+    """Dump a resource without the unused fields that an agent would refuse after a downgrade."""
+    spec, fields = resource.spec, type(resource.spec).model_fields
+    newer = fields.keys() & {"runs", "notify", "promote_timeout"}
+    unused = {name for name in newer if getattr(spec, name) == fields[name].default}
+    return resource.model_dump(mode="json", by_alias=True, exclude={"spec": unused})

@@ -26,6 +26,7 @@ from reconciler.loops.recovery_script import RunScript, run_script, until_restar
 from reconciler.loops.state import AgentState
 from reconciler.ports.host import HostError
 from reconciler.ports.probes import ProbeUnavailable, Sample
+from specs.instances import plain_name
 from specs.monitor import Monitor
 from specs.scalars import format_duration
 
@@ -397,7 +398,7 @@ class MonitorRun:
         The stop is visible in the status, and `clusterctl start` undoes it.
         """
         name = (Requester.MONITOR, f"{self.name} on {self._state.me}")
-        await ask(self._state, OperationKind.STOP, f"group/{group}", name, why)
+        await ask(self._state, OperationKind.STOP, f"group/{plain_name(group)}", name, why)
 
     async def _stored(self, status: MonitorStatus) -> bool:
         end = self._state.clock.now() + STORE_WAIT_S

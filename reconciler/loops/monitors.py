@@ -8,6 +8,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 
 from reconciler.decide.records import MonitorState, MonitorStatus
+from reconciler.decide.roles.derived import localised
 from reconciler.decide.snapshot import Specs
 from reconciler.loops.group_runner import GroupRunner
 from reconciler.loops.monitor import MonitorRun
@@ -61,7 +62,7 @@ class MonitorLoop:
             return
         me = self._state.me
         wanted = {
-            name: monitor
+            name: localised(specs, monitor, me)
             for name, monitor in specs.monitors.items()
             if (
                 me not in specs.witnesses

@@ -64,6 +64,9 @@ class PulseSetup:
         self._watchdog = WatchdogKeeper()
         self._armed: tuple[float, float] | None = None  # timeout, stall
         self._deadline = 0.0
+        self._registered: list[KillEntry] | None = None  # unknown: maybe a previous agent's
+        self._listing = asyncio.Lock()
+        state.send_kill_list = self._send_kill_list
 
     async def run(self) -> None:
         """Keep the heartbeat daemon's configuration up to date. Never returns."""
@@ -263,20 +266,23 @@ class PulseSetup:
         """
         await self._adopted.wait()
         wake = self._state.new_wake()
-        registered: list[KillEntry] | None = None  # unknown: maybe a previous agent's
         while True:
             wake.clear()
-            entries, held_until = registered, self._peers.view().stretched_until
+            held_until = self._peers.view().stretched_until
             is_held = bool(held_until) and self._state.clock.now() < held_until
             try:
                 # Without records nothing starts, and the old list is more accurate about what a
                 # hold keeps.
                 if not is_held or self._state.snapshot() is not None:
-                    entries = await kill_list(self._host, self._terms_of)
+                    await self._send_kill_list()
             except HostError as error:
                 self._state.events.emit("kill_list_failed", error=str(error))
-            if entries is not None and entries != registered:
-                self._peers.register(entries)
-                registered = entries
             await until_next_look(self._state, wake, KILL_LIST_EVERY_S)
             await self._state.clock.sleep(0.1)
+
+    async def _send_kill_list(self) -> None:
+        async with self._listing:  # an older list must not overtake a newer one
+            entries = await kill_list(self._host, self._terms_of)
+            if entries != self._registered:
+                self._peers.register(entries)
+                self._registered = entries

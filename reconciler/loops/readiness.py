@@ -26,7 +26,8 @@ from reconciler.plugin import ResourceType
 from reconciler.ports.driver import ResourceError
 from reconciler.ports.host import HostError
 from reconciler.ports.inventory import StartCheck
-from specs.resource import Resource
+from specs.raw_devices import DEVICES
+from specs.resource import Resource, ResourceSpec
 
 POLL_INTERVAL_S = 20.0
 """The interval for polling the paths that the last results depend on."""
@@ -138,8 +139,8 @@ class ReadinessLoop:
         changed = await self._changed_paths()
         self._known = {name: known for name, known in self._known.items() if name in wanted}
         due = [r for name, r in wanted.items() if self._is_due(name, r, changed)]
-        mounted = mount_points(specs.resources.values())
-        for resource, found in zip(due, await self._ask_all(due, mounted), strict=True):
+        known = tuple(specs.resources.values())
+        for resource, found in zip(due, await self._ask_all(due, known), strict=True):
             if found is not None:
                 # Spread the next checks over time.
                 until = self._state.clock.now() + self._state.jitter(RECHECK_ALL_S)
@@ -204,9 +205,9 @@ class ReadinessLoop:
             except (ValueError, TypeError, KeyError):
                 continue  # a type that is not installed here: nothing is known
         applied = specs.resources.values() if specs is not None else ()
-        mounted = mount_points((*applied, *resources))
+        known = (*applied, *resources)
         found, existing = await asyncio.gather(
-            self._ask_all(resources, mounted, applied=False), self._existing_data(resources)
+            self._ask_all(resources, known, applied=False), self._existing_data(resources)
         )
         checks = {
             resource.metadata.name: check
@@ -224,9 +225,17 @@ class ReadinessLoop:
     # -- both ----------------------------------------------------------------------------------
 
     async def _ask_all(
-        self, resources: list[Resource], mounted: tuple[str, ...], *, applied: bool = True
+        self, resources: list[Resource], known: tuple[Resource, ...], *, applied: bool = True
     ) -> list[StartCheck | None]:
-        return await asyncio.gather(*(self._ask(each, mounted, applied) for each in resources))
+        mounted = mount_points(known)
+        raw = {one.spec.group for one in known if one.spec.raw_volumes()}
+
+        def later(spec: ResourceSpec) -> tuple[str, ...]:
+            # Logical volumes on a raw disk have any name in /dev, and exist only on the owner.
+            needs_raw = spec.group in raw and not spec.is_disk
+            return (*mounted, DEVICES, "/dev") if needs_raw else mounted
+
+        return await asyncio.gather(*(self._ask(r, later(r.spec), applied) for r in resources))
 
     async def _ask(
         self, resource: Resource, mounted: tuple[str, ...], applied: bool

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from reconciler.decide.records import ResourceStatus
+from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.wall_time import clock_time
 from reconciler.loops.state import AgentState
 from reconciler.patience import reporting
@@ -124,7 +125,8 @@ class ResourceSlot:
         return True
 
     async def deactivate(self, epoch: int) -> None:
-        await self.driver.deactivate(epoch)
+        with reporting(self._show_progress):
+            await self.driver.deactivate(epoch)
         self._note(ResourceState.INACTIVE, "")
 
     async def stop(self, epoch: int, retries: int) -> None:
@@ -132,7 +134,8 @@ class ResourceSlot:
         began = self._state.clock.now()
         for attempt in range(retries + 1):
             try:
-                await self.driver.deactivate(epoch)
+                with reporting(self._show_progress):
+                    await self.driver.deactivate(epoch)
                 observation = await self.observe()
                 if observation.state is not ResourceState.INACTIVE:
                     text = (
@@ -262,7 +265,13 @@ class ResourceSlot:
         """Return the values from which the resource's status is built, to detect changes."""
         spec, state = self.resource.spec, self.state.value
         times = (self.since_wall, self.start_ms, self.stop_ms)
-        return (self.name, spec.type, state, self.reason, *times, self.restarts, self.repairs)
+        counts = self.restarts, self.repairs
+        return (self.name, spec.type, state, self.reason, *times, *counts, self._role)
+
+    @property
+    def _role(self) -> str | None:
+        role: InstanceRole | None = getattr(self.driver, "role", None)
+        return role.value if role else None
 
     def status(self) -> ResourceStatus:
         return ResourceStatus(
@@ -275,6 +284,7 @@ class ResourceSlot:
             stop_ms=self.stop_ms,
             restarts=self.restarts,
             repairs=self.repairs,
+            role=self._role,
         )
 
     def _note(self, state: ResourceState, reason: str) -> None:

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Mapping
 
 from reconciler.decide.local.ordering import Ordered, OrderError, dependencies
 from reconciler.decide.local.ordering import levels as start_levels
+from reconciler.decide.roles.derived import RoleSpec
 from reconciler.plugin import StartLevel
 from reconciler.ports.driver import ResourceError
 from specs.resource import Resource
@@ -68,6 +69,19 @@ def levels(resources: Mapping[str, Resource]) -> tuple[tuple[str, ...], ...]:
         return start_levels(within)
     except OrderError as error:
         raise ResourceError(str(error), retry=False) from error
+
+
+def stop_levels(resources: Mapping[str, Resource]) -> list[tuple[str, ...]]:
+    """Return the resource names in stop order, which is the reverse of the start order.
+
+    Only addresses stop after a demotion, because replicas may receive the last writes through them.
+    """
+    order = list(reversed(levels(resources)))
+    if not any(isinstance(resource.spec, RoleSpec) for resource in resources.values()):
+        return order
+    last = {name for name, one in resources.items() if ordered(one).level == StartLevel.ADDRESS}
+    rest = [tuple(name for name in level if name not in last) for level in order]
+    return [*rest, *(tuple(name for name in level if name in last) for level in order)]
 
 
 def with_dependents(names: Iterable[str], resources: Mapping[str, Resource]) -> list[str]:

@@ -5,7 +5,7 @@ Each loop updates its own part of the state and then calls `wake`. This module m
 
 import asyncio
 import random
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from types import MappingProxyType
 from typing import Any
 
@@ -38,6 +38,7 @@ from reconciler.ports.local_state import LocalState
 from reconciler.ports.machine import Machine
 from reconciler.ports.peers import Peers
 from reconciler.ports.store import Store
+from specs.resource import Resource
 
 ActOnMachine = Callable[[str, str, str], Awaitable[None]]
 """A callback that takes a final action, such as a reboot; see `loops.machine.MachineActions.take`.
@@ -48,6 +49,10 @@ Its arguments are the action, the reason, and a key for the group or monitor tha
 
 async def _nobody_acts(action: str, reason: str, key: str) -> None:
     del action, reason, key
+
+
+async def _nothing_to_list() -> None:
+    """Stand in until the agent has a heartbeat daemon."""
 
 
 # An agent checks at least four times a second.
@@ -138,6 +143,9 @@ class AgentState:
         self.act_on_machine: ActOnMachine = _nobody_acts
         self.finds_instance: Callable[[str], Awaitable[bool]] | None = None
         self.check_system_disk: Callable[[], Awaitable[tuple[str, ...]]] | None = None
+        self.send_kill_list: Callable[[], Awaitable[None]] = _nothing_to_list
+        """Sends the heartbeat daemon its kill list now. Raises `HostError`."""
+        self.held_resources: Callable[[str], Mapping[str, Resource]] = lambda _: {}
         self.on_challenge: Callable[[], None] = lambda: None
         self.on_decision: Callable[..., Callable[..., None]] = lambda *_: lambda _: None
         self.on_spare: Callable[[], None] = lambda: None

@@ -24,7 +24,9 @@ class Disk(MonitorType):
     """Writes a file and reads it back, bypassing caches, or reads a random part of a device.
 
     With `resource` the file is on the mounted disk of that resource. If the disk is not mounted,
-    the probe fails. A separate process does the I/O. A disk that does not answer within `timeout`
+    the probe fails. A disk or volume without a file system is only read.
+
+    A separate process does the I/O. A disk that does not answer within `timeout`
     is a fault, although that process cannot be killed, and no second one is started until it exits.
     A server whose system disk hangs cannot stop gracefully, so set `finalAction` to `crash` or
     `power-off` for that disk.
@@ -89,11 +91,12 @@ class Disk(MonitorType):
         return (("volume", self.resource or "", self.volume or ""),) if named else ()
 
     def blind_to(self, resource: ResourceSpec) -> str:
-        return "" if any(use.is_mount_point for use in resource.uses()) else "mounted disk"
+        is_mounted = any(use.is_mount_point for use in resource.uses())
+        return "" if is_mounted or resource.raw_volumes() else "mounted disk"
 
     async def sample(self, site: Site) -> Sample:
-        if self.device is not None:
-            settings: dict[str, object] = {"action": "read", "path": self.device}
+        if device := self.device or self._raw_device(site):
+            settings: dict[str, object] = {"action": "read", "path": device}
         elif self.file is not None:
             settings = {"action": "write", "path": self.file}
         else:
@@ -102,6 +105,16 @@ class Disk(MonitorType):
             settings = {"action": "write", "path": path, "mount": mount}
         more = {"bytes": self.size, "full_is_fault": self.when_full == "fault"}
         return await site.probes.run("disk", {**settings, **more}, self.timeout)
+
+    def _raw_device(self, site: Site) -> str:
+        """Return the path of the volume to check if it has no file system; else ""."""
+        if (found := site.resources.get(self.resource or "")) is None:
+            return ""
+        mirror = found.spec.mirror()
+        volume = self.volume or (mirror.volumes[0].name if mirror and mirror.volumes else "")
+        if volume not in found.spec.raw_volumes():
+            return ""
+        return site.host.disks.raw.path(found.metadata.name, volume)
 
     def _mount_point(self, site: Site) -> str:
         found = site.resources.get(self.resource or "")
@@ -112,7 +125,8 @@ class Disk(MonitorType):
             raise ProbeUnavailable(f"resource {self.resource} mounts nothing")
         if self.volume is None:
             return points[0]
-        names = [extent.name for extent in mirror.volumes] if mirror else []
+        raw = found.spec.raw_volumes() if found else ()
+        names = [one.name for one in mirror.volumes if one.name not in raw] if mirror else []
         if self.volume not in names:
             raise ProbeUnavailable(f"resource {self.resource} has no volume {self.volume}")
         return points[names.index(self.volume)]

@@ -9,6 +9,7 @@ from typing import Protocol
 
 from reconciler.mirror.header import Header
 from reconciler.ports.driver import Permit
+from reconciler.ports.raw_devices import RawDevices
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,6 +19,7 @@ class Claim:
     The record is saved before the disk is first used, and deleted once the disk is confirmed to be
     released. `directory` is the mount point, or "" without a file system. `node` is the device node
     that the disk's name resolved to when the resource took the disk, or "" until then.
+    `raw` means that the disk is offered as a raw device, which versions up to 0.2.0 did not do.
     """
 
     epoch: int
@@ -25,6 +27,7 @@ class Claim:
     directory: str
     reserved: bool
     node: str = ""
+    raw: bool = False
 
     @property
     def is_device(self) -> bool:
@@ -39,7 +42,8 @@ class DiskView:
     `uses` are the reasons why it must not be used here. `taken` means that it is open exclusively,
     for example by a mounted file system in any mount namespace. `foreign` are processes of other
     mount namespaces in which it is mounted. `mounts` counts the mounts since the last full check
-    (ext4).
+    (ext4). `content` are those of `uses` that only describe what is stored on the disk, which does
+    not matter without a file system.
     """
 
     node: str
@@ -48,6 +52,7 @@ class DiskView:
     paths: int = 1
     mounts: int | None = None
     foreign: tuple[int, ...] = ()
+    content: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +75,11 @@ class Disks(Protocol):
     Every call returns in bounded time, even with a dead disk. Calls may raise `HostError` or
     `PermitExpired`.
     """
+
+    @property
+    def raw(self) -> RawDevices:
+        """The devices of disks without a file system, whether shared or mirrored."""
+        ...
 
     def claims(self) -> Mapping[str, Claim]:
         """Return the records of the disks in use here, by resource. They survive agent restarts."""

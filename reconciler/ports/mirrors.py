@@ -22,7 +22,8 @@ class MirrorPlan:
     Addresses are in order of preference. `size` is in bytes, `limit` in bytes a second (0: no
     limit). `history` is the file for an asynchronous queue that outgrows the memory. With `shared`,
     `data` is a disk that several servers see, and `metadata` is its first part. `engine` is "own"
-    or "drbd".
+    or "drbd". `raw` means that the disk does not begin with a file system of the cluster, so that
+    its users may replace whatever it holds.
     """
 
     name: str
@@ -44,6 +45,7 @@ class MirrorPlan:
     engine: str = "own"
     encrypt: bool = False
     compress: bool = False
+    raw: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,7 +25,7 @@ class AgentCall:
     `agent` is PROVIDER:NAME. Secrets among the parameters are read when the action starts. `more`
     holds additional environment variables. `timeout_s` is also passed to the resource agent. Only a
     limited number of read-only actions run at once, and the rest are queued; an `urgent` action
-    skips that queue.
+    skips that queue. `supervisor` names the process supervisor for `start`, if not `resource`.
     """
 
     agent: str
@@ -35,6 +35,7 @@ class AgentCall:
     parameters: Mapping[str, str | SecretSource] = field(default_factory=dict)
     more: Mapping[str, str] = field(default_factory=dict)
     urgent: bool = False
+    supervisor: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +74,7 @@ class ResourceAgents(Protocol):
         ...
 
     async def start(self, call: AgentCall, permit: Permit) -> None:
-        """Run the OCF `start` action under a supervisor process, which adopts any daemons."""
+        """Run an OCF action, usually `start`, under a supervisor that adopts its daemons."""
         ...
 
     async def run(self, call: AgentCall) -> Sample:

@@ -13,7 +13,8 @@ An entry may have `"policy": "stop"` (see `deadman`; the default is `keep`). A p
 all its descendants. If its start time differs, the pid belongs to another process by now.
 
 A cgroup may have `"block"`: a file that is created first, and keeps systemd from starting the
-killed units again for a socket, a timer or `Restart=`.
+killed units again for a socket, a timer or `Restart=`. An entry with `"link"` only removes that
+path of a raw device, so that no program can open the device any more.
 """
 
 import os
@@ -92,6 +93,10 @@ def _end(entry: Mapping[str, Any]) -> Outcome:
         if kind == "address":
             delete_address(entry["address"], entry["interface"])
             return Outcome(f"address {entry['address']} on {entry['interface']}")
+        if link := entry.get("link"):
+            with suppress(FileNotFoundError):
+                os.unlink(link)
+            return Outcome(f"path {link}")
         if kind == "cgroup":
             try:
                 if block := entry.get("block"):

@@ -245,7 +245,9 @@ class Daemon(ResourceType):
 
     @property
     def _digest(self) -> str:
-        return hashlib.sha256(json.dumps(self.to_json(), sort_keys=True).encode()).hexdigest()
+        # Released agents have saved this digest, and did not know `runs`.
+        known = {name: value for name, value in self.to_json().items() if name != "runs"}
+        return hashlib.sha256(json.dumps(known, sort_keys=True).encode()).hexdigest()
 
 
 async def run_tool(host: Host, what: str, *command: str, stdin: str = "") -> str:

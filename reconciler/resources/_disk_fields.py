@@ -1,16 +1,18 @@
-"""Base classes with the fields that all disk types with a file system share."""
+"""Base classes with the fields that all disk types share."""
 
 import re
+from collections.abc import Iterator, Sequence
 from pathlib import PurePosixPath
 from typing import Annotated, Literal, Self
 
 from pydantic import AfterValidator, Field, model_validator
 
-from reconciler.plugin import ResourceType
+from reconciler.plugin import ResourceType, StartLevel
 from reconciler.ports.volumes import FileSystem
 from reconciler.resources._file_systems import DiskVolume
 from specs.declaration import live_field, resource_field
 from specs.document import Model
+from specs.loading.yaml_text import Path
 from specs.resource import Mirror, Use
 from specs.scalars import ByteSize, Duration, Name, Port
 from specs.volume_layout import Extent, layout, needed
@@ -60,7 +62,20 @@ AbsolutePath = Annotated[str, AfterValidator(_path)]
 MountPoint = Annotated[AbsolutePath, AfterValidator(_mount_point)]
 DiskSize = Annotated[ByteSize, Field(ge=16 << 20), AfterValidator(_whole_sectors)]
 MountOptions = Annotated[str, AfterValidator(_options)]
-FileSystemKind = Literal["ext4", "xfs", "btrfs"]
+FileSystemKind = Literal["ext4", "xfs", "btrfs", "none"]
+
+RAW_LEVEL = StartLevel.DISK - 5
+"""The start level of a disk without a file system: before the volume managers that build on it."""
+
+_FOR_FILE_SYSTEMS = (
+    "mount_options",
+    "format_consent",
+    "check",
+    "check_every",
+    "check_on_failure",
+    "check_timeout",
+)
+NO_MOUNT_POINT = "a file system needs a mountPoint, and `fileSystem: none` must not have one"
 
 
 def is_stable(device: str) -> bool:
@@ -68,8 +83,16 @@ def is_stable(device: str) -> bool:
     return bool(_STABLE.match(device)) and not _CHANGING.match(device)
 
 
+def _needless(model: Model, *below: str | int) -> Iterator[tuple[Path, str]]:
+    """Yield (path, message) for each setting that has no meaning without a file system."""
+    for name, info in type(model).model_fields.items():
+        if name in _FOR_FILE_SYSTEMS and getattr(model, name) != info.default:
+            text = f"{info.alias} is for a file system: leave it out with `fileSystem: none`"
+            yield ("spec", *below, info.alias or name), text
+
+
 class MountedDisk(ResourceType):
-    """The mount settings of a disk with a file system."""
+    """The settings for mounting and releasing a disk."""
 
     mount_options: MountOptions = resource_field("Mount options.", default="", example="noatime")
     unmount_grace: Annotated[Duration, Field(ge=0, le=600)] = live_field(
@@ -80,9 +103,18 @@ class MountedDisk(ResourceType):
     def is_disk(self) -> bool:
         return True
 
+    @property
+    def has_file_system(self) -> bool:
+        """Whether anything is mounted from the disk."""
+        return any(use.is_mount_point for use in self.uses())
+
+    def refusals(self, networks: Sequence[str]) -> Iterator[tuple[Path, str]]:  # noqa: ARG002
+        if not self.has_file_system:
+            yield from _needless(self)
+
 
 class Volume(Model):
-    """One part of a mirrored disk, with its own file system."""
+    """One part of a mirrored disk, with its own file system or raw device."""
 
     name: Name = resource_field(
         "Name of the volume. It must be unique on its disk and cannot be changed.", example="wal"
@@ -90,12 +122,15 @@ class Volume(Model):
     size: DiskSize = live_field(
         "Size of the volume. Only the last volume can grow, and none can shrink.", example="2GiB"
     )
-    mount_point: MountPoint = resource_field(
+    mount_point: MountPoint | None = resource_field(
         "Directory that the volume is mounted on. It may be inside another volume.",
+        default=None,
         example="/srv/db/wal",
+        default_text="there is no file system",
     )
     file_system: FileSystemKind | None = resource_field(
-        "File system type of the volume.",
+        "File system type of the volume. With none, it is the block device "
+        "/run/clusterctl-devices/RESOURCE/VOLUME.",
         default=None,
         example="xfs",
         default_text="the disk's file system type",
@@ -128,7 +163,7 @@ class MirroredDisk(MountedDisk):
         "Directory that the file system is mounted on.",
         default=None,
         example="/srv/data",
-        default_text="`volumes` are given",
+        default_text="`volumes` are given, or there is no file system",
     )
     volumes: Annotated[tuple[Volume, ...], Field(max_length=64)] = resource_field(
         "Divides the disk into consecutive volumes, each with its own file system and aligned to "
@@ -142,7 +177,11 @@ class MirroredDisk(MountedDisk):
         ],
         default_text="one file system, mounted on `mountPoint`",
     )
-    file_system: FileSystemKind = resource_field("File system type.", default="ext4")
+    file_system: FileSystemKind = resource_field(
+        "File system type. With none, the disk is the block device "
+        "/run/clusterctl-devices/RESOURCE, and is never formatted, checked or mounted.",
+        default="ext4",
+    )
     format_consent: Annotated[str, Field(min_length=1, max_length=100)] | None = live_field(
         "Any word here permits creating file systems where the disk is blank, and may also be set "
         "after a start has failed. Each word is valid for one start; a volume that is added later "
@@ -193,15 +232,37 @@ class MirroredDisk(MountedDisk):
 
     @model_validator(mode="after")
     def _one_list(self) -> Self:
-        if bool(self.volumes) == (self.mount_point is not None):
+        if self.file_system == "none":
+            if self.mount_point is not None:
+                raise ValueError(NO_MOUNT_POINT)
+        elif bool(self.volumes) == (self.mount_point is not None):
             raise ValueError("give either mountPoint, for the whole disk, or volumes")
+        for volume in self.volumes:
+            if (volume.mount_point is None) != (self._system_of(volume).kind == "none"):
+                raise ValueError(f"volume {volume.name}: {NO_MOUNT_POINT}")
         if self.size is None and not self.volumes:
             raise ValueError("give the size of the disk")
         return self
 
     @property
     def lacks_consent(self) -> bool:
-        return self.format_consent is None
+        return self.has_file_system and self.format_consent is None
+
+    @property
+    def level(self) -> int:  # type: ignore[override]
+        """The position in the default start order."""
+        return RAW_LEVEL if self.raw_volumes() else StartLevel.DISK
+
+    def raw_volumes(self) -> tuple[str, ...]:
+        if not self.volumes:
+            return ("",) if self.mount_point is None else ()
+        return tuple(volume.name for volume in self.volumes if volume.mount_point is None)
+
+    def refusals(self, networks: Sequence[str]) -> Iterator[tuple[Path, str]]:
+        yield from super().refusals(networks)
+        for number, volume in enumerate(self.volumes):
+            if volume.mount_point is None:
+                yield from _needless(volume, "volumes", number)
 
     @property
     def disk_size(self) -> int:
@@ -222,7 +283,7 @@ class MirroredDisk(MountedDisk):
             system = self._system(self.file_system, self.mount_options, self.check)
             return (DiskVolume(self._extents()[0], self.mount_point or "", system),)
         return tuple(
-            DiskVolume(extent, volume.mount_point, self._system_of(volume))
+            DiskVolume(extent, volume.mount_point or "", self._system_of(volume))
             for extent, volume in zip(self._extents(), self.volumes, strict=True)
         )
 
@@ -243,6 +304,7 @@ class MirroredDisk(MountedDisk):
         return tuple(
             Use("volumes", volume.mount_point, below=(number, "mountPoint"))
             for number, volume in enumerate(self.volumes)
+            if volume.mount_point is not None
         )
 
     def mirror(self) -> Mirror:

@@ -2,7 +2,8 @@
 
 File systems are created only with `formatConsent`. Parent directories are mounted first and
 unmounted last. `_mirrored` uses this module with the file that the engine exports. A disk without
-`volumes` is one volume.
+`volumes` is one volume. A volume without a file system is offered as a raw device instead of being
+mounted, and is never read or written here.
 """
 
 from collections.abc import Sequence
@@ -17,9 +18,10 @@ from reconciler.ports.driver import Permit, ResourceError
 from reconciler.ports.host import HostError
 from reconciler.ports.inventory import Need
 from reconciler.ports.mirrors import MirrorPlan
+from reconciler.ports.raw_devices import RawDevice
 from reconciler.ports.volumes import UNMOUNT_LIMIT_S, FileSystem, Scanned
 from reconciler.resources._consents import check_consent, use_consent
-from reconciler.resources._release import release_disk
+from reconciler.resources._release import raw_devices, release_disk, withdraw
 from reconciler.resources._scanning import refusal, scan
 from specs.volume_layout import Extent
 
@@ -29,6 +31,7 @@ SERVED = ("/dev/loop", "/dev/drbd")
 A mount of any other device was not made by the cluster.
 """
 
+NO_PATH = "the disk's device or its path is gone"
 _CHECKERS = {"ext4": "e2fsck", "xfs": "xfs_repair"}
 
 
@@ -44,12 +47,22 @@ def needs_of(system: FileSystem) -> tuple[Need, ...]:
 class DiskVolume:
     """One volume: its position on the disk, and its mount point.
 
-    An unnamed volume is the whole disk.
+    An unnamed volume is the whole disk. A volume without a file system has no `directory`.
     """
 
     extent: Extent
     directory: str
     system: FileSystem
+
+    @property
+    def is_raw(self) -> bool:
+        """Whether the volume has no file system."""
+        return self.system.kind == "none"
+
+    @property
+    def key(self) -> str:
+        """What identifies the volume in the result of `FileSystems.mounted`."""
+        return self.directory or self.extent.name
 
     def label(self, disk: str) -> str:
         """Return the volume's name as used in messages."""
@@ -83,23 +96,30 @@ class FileSystems:
         return last.end if last.name else 0
 
     def _parents_first(self) -> Sequence[DiskVolume]:
-        """Return the volumes sorted so that parent mount points come before nested ones."""
-        return sorted(self.volumes, key=lambda one: len(PurePosixPath(one.directory).parts))
+        """Return the volumes with file systems, parent mount points before nested ones."""
+        systems = (one for one in self.volumes if not one.is_raw)
+        return sorted(systems, key=lambda one: len(PurePosixPath(one.directory).parts))
 
     def needs(self) -> tuple[Need, ...]:
         """Return the prerequisites for mounting the volumes."""
-        return tuple(need for volume in self.volumes for need in needs_of(volume.system))
+        return tuple(need for one in self._parents_first() for need in needs_of(one.system))
 
     async def mounted(self, place: Place) -> dict[str, str]:
-        """Return the mounted device for each of this disk's mount points.
+        """Return the device of each volume that is mounted or offered, by `DiskVolume.key`.
 
         Foreign mounts, and mounts that another mount hides, are left out.
         """
         found = await self._found(place)
-        return {directory: device for directory, device in found.items() if _is_ours(device)}
+        ours = {directory: device for directory, device in found.items() if _is_ours(device)}
+        return ours | {one.volume: one.node for one in raw_devices(place) if self._is_wanted(one)}
+
+    def _is_wanted(self, device: RawDevice) -> bool:
+        names = (one.extent.name for one in self.volumes if one.is_raw)
+        return device.usable and device.volume in names
 
     async def _found(self, place: Place) -> dict[str, str]:
-        found = {v.directory: await place.host.volumes.mounted(v.directory) for v in self.volumes}
+        directories = [one.directory for one in self.volumes if not one.is_raw]
+        found = {one: await place.host.volumes.mounted(one) for one in directories}
         return {directory: device for directory, device in found.items() if device is not None}
 
     async def refuse_strangers(self, place: Place) -> None:
@@ -110,10 +130,12 @@ class FileSystems:
 
     def missing(self, mounted: dict[str, str]) -> str:
         """Describe which volumes are not mounted, or return ""."""
-        lost = [one for one in self.volumes if one.directory not in mounted]
+        lost = [one for one in self.volumes if one.key not in mounted]
         if lost and not lost[0].extent.name:
-            return "the disk is not mounted"
+            return NO_PATH if lost[0].is_raw else "the disk is not mounted"
         names = ", ".join(one.extent.name for one in lost)
+        if lost and all(one.is_raw for one in lost):
+            return f"no device: {names}"
         return f"not mounted: {names}" if names else ""
 
     async def mount(
@@ -139,6 +161,18 @@ class FileSystems:
                 await place.host.volumes.unmount(volume.directory, 0.0, self.limit_s)
             await self._mount(place, permit, disk, size, volume, making)
             fresh.append(path)
+        offered = await self.mounted(place)
+        for volume in self.volumes:
+            if volume.is_raw and volume.key not in offered:
+                await place.host.disks.raw.offer(
+                    place.name,
+                    volume.extent.name,
+                    disk,
+                    permit,
+                    offset=volume.extent.offset,
+                    size=volume.limit(size),
+                    direct=plan.engine == "drbd",
+                )
 
     async def _mount(
         self,
@@ -175,6 +209,7 @@ class FileSystems:
         for volume in reversed(self._parents_first()):
             if volume.directory in ours:
                 await volumes.unmount(volume.directory, grace_s, self.limit_s)
+        await withdraw(place, raw_devices(place), grace_s, self.limit_s)
         await self.release(place, disk, grace_s)
 
     async def release(self, place: Place, disk: str, grace_s: float) -> None:
@@ -190,7 +225,12 @@ class FileSystems:
         Raises `HostError`.
         """
         ours = await self.mounted(place)
-        lost = [volume.directory for volume in self.volumes if volume.directory not in ours]
+        stale = [one for one in raw_devices(place) if not self._is_wanted(one)]
+        await withdraw(place, stale, grace_s, self.limit_s)
+        for volume in self.volumes:
+            if volume.is_raw and volume.key not in ours:  # an earlier spec may have mounted it
+                await release_disk(place, disk, (), grace_s, self.limit_s, volume.extent.offset)
+        lost = [one.directory for one in self._parents_first() if one.directory not in ours]
         for volume in reversed(self._parents_first()):
             directory, offset = volume.directory, volume.extent.offset
             if any(PurePosixPath(directory).is_relative_to(above) for above in lost):
@@ -199,11 +239,15 @@ class FileSystems:
                 await release_disk(place, disk, (directory,), grace_s, self.limit_s, offset)
 
     async def tear_off(self, place: Place) -> None:
-        """Detach all volumes although they are in use. Raises `HostError`."""
+        """Detach all file systems although they are in use, and take the raw devices back.
+
+        Raises `HostError`.
+        """
         ours = await self.mounted(place)
         for volume in reversed(self._parents_first()):
             if volume.directory in ours:
                 await place.host.volumes.tear_off(volume.directory)
+        await withdraw(place, raw_devices(place), 0.0, self.limit_s)
 
 
 def _is_ours(device: str) -> bool:
@@ -245,7 +289,7 @@ class _Making:
             # Do all long reads first, so that a start that is interrupted during one has not
             # consumed its consent.
             for other in self._systems.volumes:
-                if other.extent.end <= self._size:
+                if other.extent.end <= self._size and not other.is_raw:
                     await self._scan(other)
             await use_consent(place, self._permit, consent, what, begun=True)
             self._may = True

@@ -151,8 +151,8 @@ class Growing:
         if view is not None and view.serves and not view.suspended:
             mounted = await self.systems.mounted(self.place)
             for volume in self.systems.volumes:
-                if volume.directory in mounted:
-                    await self._volume(view, volume, mounted[volume.directory])
+                if volume.key in mounted:
+                    await self._volume(view, volume, mounted[volume.key])
 
     async def begin(self) -> EngineView:
         """Enlarge the mirror before the first mount, so that a newly added volume has space.
@@ -208,12 +208,14 @@ class Growing:
         if volume.extent.name and volume.extent.end != view.header.size:
             return  # its device may have no limit, and must not take the space of the next volume
         seen = (device, view.epoch, size)
-        if self._done.get(directory) == seen:
+        if self._done.get(volume.key) == seen:
             return
         volumes, kind = place.host.volumes, volume.system.kind
         if await volumes.grow_device(device, view.path, size, self.permit):
             place.events.emit("mirror_device_grown", resource=place.name, device=device, size=size)
-        if await volumes.grow_file_system(device, directory, kind, self.permit):
+        if not volume.is_raw and await volumes.grow_file_system(
+            device, directory, kind, self.permit
+        ):
             place.events.emit(
                 "mirror_file_system_grown",
                 resource=place.name,
@@ -221,7 +223,7 @@ class Growing:
                 kind=kind,
                 size=size,
             )
-        self._done[directory] = seen
+        self._done[volume.key] = seen
 
 
 def _tell(place: Place, reason: str, told: str) -> str:

@@ -36,6 +36,7 @@ from reconciler.resources._consents import spend_consent
 from reconciler.resources._disk_fields import PEER_TIMEOUT_S, MirroredDisk
 from reconciler.resources._file_systems import FileSystems
 from reconciler.resources._growing import Growing
+from reconciler.resources._release import raw_devices
 
 OWN_ENGINE = (Need(LackCode.DEVICE, "/dev/fuse"),)
 """The prerequisites of the built-in mirror engine."""
@@ -94,6 +95,7 @@ def plan_of(
         shared=side.shared,
         encrypt=spec.encryption == "tls",
         compress=spec.compression == "zlib",
+        raw=spec.disk_volumes()[0].is_raw,
     )
 
 
@@ -121,6 +123,9 @@ class ServingSide:
         if not mounted and self._serves_another(place, view):
             return Observation(ResourceState.INACTIVE)
         if view is None or not view.serves:
+            if raw := raw_devices(place):
+                reason = "the mirror engine died while its device was in use"
+                return Observation(ResourceState.FAILED, reason, raw[0].epoch)
             if not mounted:
                 return Observation(ResourceState.INACTIVE)
             return Observation(

@@ -5,8 +5,8 @@ import re
 from reconciler.ports.probes import Sample
 from reconciler.ports.resource_agents import Heard
 
-SUCCESS, NOT_IMPLEMENTED, WRONG_EVERYWHERE = 0, 3, 6
-_RUNS = (SUCCESS, 8, 190)
+SUCCESS, NOT_IMPLEMENTED, WRONG_EVERYWHERE, RUNS_AS_PRIMARY = 0, 3, 6, 8
+_RUNS = (SUCCESS, RUNS_AS_PRIMARY, 190)
 _MEANINGS = {
     0: "the resource is running",
     1: "error",

@@ -1,12 +1,14 @@
 """Unmounts a disk or a share in other mount namespaces before another server takes it over."""
 
+import asyncio
 import re
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from pathlib import PurePosixPath
 
 from reconciler.plugin import Place
 from reconciler.ports.host import HostError
+from reconciler.ports.raw_devices import RawDevice
 from reconciler.ports.strays import Stray
 
 _TAGS = {"-U": "uuid", "-L": "label"}
@@ -28,6 +30,34 @@ async def release_disk(
     """
     named = [directory for directory in directories if directory]
     _report(place, await place.host.volumes.release(disk, named, grace_s, limit_s, offset=offset))
+
+
+def raw_devices(place: Place) -> tuple[RawDevice, ...]:
+    """Return the raw devices that the resource has here, whatever its spec says by now."""
+    return place.host.disks.raw.all().get(place.name, ())
+
+
+async def withdraw(
+    place: Place, devices: Iterable[RawDevice], grace_s: float, limit_s: float
+) -> None:
+    """Take raw devices back, and report the processes terminated to do so.
+
+    Raises `HostError` if one is still held, but only after all have lost their paths.
+    """
+    raw = place.host.disks.raw
+    results = await asyncio.gather(
+        *(raw.withdraw(place.name, one.volume, grace_s, limit_s) for one in devices),
+        return_exceptions=True,
+    )
+    _report(place, ", ".join(one for one in results if isinstance(one, str) and one))
+    for one in results:
+        if isinstance(one, BaseException):
+            raise one
+
+
+async def end_writers(place: Place, device: str, grace_s: float, limit_s: float) -> None:
+    """End and report the programs that write to a shared disk under its own name."""
+    _report(place, await place.host.disks.raw.end_writers(device, grace_s, limit_s))
 
 
 async def release_share(

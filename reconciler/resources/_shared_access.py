@@ -22,7 +22,8 @@ class SharedAccess:
     """Access to one shared disk, which is a device or a file named in a spec.
 
     `key` identifies the resource in reservations. `grace_s` is the time that processes using the
-    disk have to exit, and `limit_s` is the timeout for one unmount.
+    disk have to exit, and `limit_s` is the timeout for one unmount. A `raw` disk may hold
+    anything, such as partitions or an LVM physical volume.
     """
 
     key: str
@@ -31,6 +32,7 @@ class SharedAccess:
     reserve: bool
     grace_s: float
     limit_s: float
+    raw: bool = False
 
     async def lost(self, place: Place, claim: Claim) -> str:
         """Return why the disk's reservation was lost, or "" if it is held or there was none."""
@@ -46,14 +48,14 @@ class SharedAccess:
         if not self.is_device:
             return None
         view = await place.host.disks.look(self.disk)
-        if view.uses:
-            raise ResourceError(f"{self.disk}: {'; '.join(view.uses)}", retry=False)
+        if uses := [one for one in view.uses if not (self.raw and one in view.content)]:
+            raise ResourceError(f"{self.disk}: {'; '.join(uses)}", retry=False)
         if view.taken and not ours:
             raise ResourceError(f"{self.disk} is in use on this server outside cluster control")
         return view
 
     def claim(self, place: Place, epoch: int, directory: str) -> Claim:
-        found = Claim(epoch, self.disk, directory, self.reserve)
+        found = Claim(epoch, self.disk, directory, self.reserve, raw=self.raw)
         place.host.disks.claim(place.name, found)
         return found
 

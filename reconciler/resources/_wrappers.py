@@ -11,6 +11,7 @@ from reconciler.ports.inventory import StartCheck
 from reconciler.ports.processes import Footprint
 from reconciler.resources._footprint import gaps, of_calls
 from reconciler.resources._shell_calls import Call, Calls, calls_of, is_remote
+from specs.instances import plain_name
 
 _STAYS = re.compile(r"(?m)^.*--(cgroups[= ](split|disabled)|keep-unit).*$")
 
@@ -34,7 +35,10 @@ class Launch:
     async def calls(self, place: Place, action: str) -> Calls:
         text = self.start if action == "start" else self.stop or ""
         arguments, variables = [], dict(self.variables, CLUSTER_ACTION=action)
-        variables |= {"CLUSTER_RESOURCE": place.name, "CLUSTER_GROUP": place.group}
+        variables |= {
+            "CLUSTER_RESOURCE": plain_name(place.name),
+            "CLUSTER_GROUP": plain_name(place.group),
+        }
         if self.by_action:
             arguments, variables["__OCF_ACTION"] = [action], action
         read = place.host.scripts.read

@@ -32,6 +32,7 @@ from reconciler.resources._strays import find_container, find_footprint, stray_o
 from reconciler.resources._wrappers import Launch, of_clients
 from specs.declaration import live_field, resource_field
 from specs.document import Model
+from specs.instances import plain_name
 from specs.program import DEFAULT_PATH, Command, ExitCodes
 from specs.scalars import Address, Duration, Port
 
@@ -173,6 +174,9 @@ class Application(Program):
 
     def _runners(self, place: Place) -> Runners:
         return place.host.unit_runners if self.runs_in_unit else place.host.runners
+
+    def why_only_once(self) -> str:
+        return ""
 
     async def observe(self, place: Place) -> Observation:
         view = await self._runners(place).observe(place.name)
@@ -382,8 +386,8 @@ class Application(Program):
 
     def _workload(self, place: Place, epoch: int) -> Workload:
         cluster = {
-            "CLUSTER_GROUP": place.group,
-            "CLUSTER_RESOURCE": place.name,
+            "CLUSTER_GROUP": plain_name(place.group),
+            "CLUSTER_RESOURCE": plain_name(place.name),
             "CLUSTER_SERVER": place.server,
             "CLUSTER_EPOCH": str(epoch),
         }

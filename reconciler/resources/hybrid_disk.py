@@ -11,7 +11,7 @@ from typing import Annotated, ClassVar, Literal, Self
 from pydantic import Field, model_validator
 
 from reconciler.decide.records.readiness import LackCode
-from reconciler.plugin import Place, StartLevel, type_field
+from reconciler.plugin import Place, type_field
 from reconciler.ports.disks import Claim
 from reconciler.ports.driver import (
     Observation,
@@ -108,7 +108,6 @@ class HybridDisk(MirroredDisk):
     """
 
     aliases: ClassVar[tuple[str, ...]] = ("hd",)
-    level: ClassVar[StartLevel] = StartLevel.DISK
 
     type: Literal["hybrid-disk"] = type_field("hybrid-disk", aliases, impact="resource")
     sides: Annotated[tuple[SharedSide, ...], Field(min_length=2, max_length=2)] = resource_field(

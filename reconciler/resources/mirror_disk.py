@@ -13,7 +13,7 @@ from pydantic import AfterValidator, model_validator
 
 from reconciler.decide.records.readiness import LackCode
 from reconciler.drbd import PROGRAMS
-from reconciler.plugin import Place, StartLevel, type_field
+from reconciler.plugin import Place, type_field
 from reconciler.ports.driver import Observation, Permit, ResourceError
 from reconciler.ports.host import HostError
 from reconciler.ports.inventory import Need, StartCheck
@@ -68,7 +68,8 @@ class MirrorDisk(MirroredDisk):
 
     The file system is created only if `formatConsent` is given, once, and only on a blank disk.
     With `volumes` the disk is divided into several file systems. After a failover they are
-    consistent with each other, in either mode.
+    consistent with each other, in either mode. With `fileSystem: none` the primary offers a block
+    device instead, for LVM, an iSCSI target or a virtual machine.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -85,7 +86,6 @@ class MirrorDisk(MirroredDisk):
     """
 
     aliases: ClassVar[tuple[str, ...]] = ("md",)
-    level: ClassVar[StartLevel] = StartLevel.DISK
     follows: ClassVar[bool] = True
 
     type: Literal["mirror-disk"] = type_field("mirror-disk", aliases, impact="resource")

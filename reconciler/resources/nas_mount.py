@@ -162,6 +162,11 @@ class NasMount(Claimed):
     def uses(self) -> tuple[Use, ...]:
         return (Use("mountPoint", self.mount_point),)
 
+    def why_only_once(self) -> str:
+        return (
+            "only a mount with `exclusive: false` can be on every server" if self.exclusive else ""
+        )
+
     async def observe(self, place: Place) -> Observation:
         found, claim = await super().observe(place), claim_of(place)
         if claim is None or not claim.started:

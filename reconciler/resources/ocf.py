@@ -13,18 +13,22 @@ from pydantic import AfterValidator, BeforeValidator, Discriminator, Field, Tag,
 
 from reconciler.agent_metadata import agent_name
 from reconciler.decide.records.readiness import Lack, LackCode
-from reconciler.plugin import Place, ResourceType, StartLevel, type_field
+from reconciler.decide.records.roles import InstanceRole
+from reconciler.plugin import Place, PromotableType, StartLevel, type_field
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
 from reconciler.ports.host import HostError, RunnerState, RunnerView, StopPlan
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.probes import Sample
 from reconciler.ports.processes import Footprint
 from reconciler.ports.resource_agents import ROOT, AgentCall, Heard
+from reconciler.ports.roles import RoleTiming
 from reconciler.ports.strays import Stray
+from reconciler.resources import _ocf_actions
 from reconciler.resources._checks import refuse_newer
 from reconciler.resources._elsewhere import see_it_nowhere_else
 from reconciler.resources._footprint import gaps, of_agent, of_scripts
 from reconciler.resources._ocf_answers import (
+    RUNS_AS_PRIMARY,
     SUCCESS,
     WRONG_EVERYWHERE,
     explained,
@@ -32,6 +36,7 @@ from reconciler.resources._ocf_answers import (
     is_refusal,
     is_running,
 )
+from reconciler.resources._ocf_clones import clone_variables, role_in
 from reconciler.resources._ocf_validation import STAND_INS, is_below_any, refuses
 from reconciler.resources._program import last_words
 from reconciler.resources._release import ocf_mount, releasing_ocf_mount, separate_mount
@@ -44,6 +49,7 @@ from reconciler.resources._strays import hidden_mount
 from reconciler.resources._wrappers import Launch
 from reconciler.secret_source import SecretSource
 from specs.declaration import field
+from specs.instances import PROMOTABLE, plain_name
 from specs.resource import ResourceSpec, Use
 from specs.scalars import Duration
 
@@ -66,7 +72,8 @@ SHORTEST_INTERVAL_S, LOOK_AGAIN_S = MIN_INTERVAL_S, RECHECK_S  # released names
 
 _LEVELS: dict[str, int] = {
     **dict.fromkeys(("IPaddr", "IPaddr2", "IPsrcaddr", "IPv6addr", "Route"), StartLevel.ADDRESS),
-    **dict.fromkeys(("iscsi", "mdraid", "Raid1"), StartLevel.DISK - 4),
+    "iscsi": StartLevel.DISK - 6,  # before disks without a file system
+    **dict.fromkeys(("mdraid", "Raid1"), StartLevel.DISK - 4),
     **dict.fromkeys(("LVM", "LVM-activate", "ZFS"), StartLevel.DISK - 3),
     "crypt": StartLevel.DISK - 2,
     "vdo-vol": StartLevel.DISK - 1,
@@ -140,7 +147,7 @@ Parameter = Annotated[
 ]
 
 
-class Ocf(ResourceType):
+class Ocf(PromotableType):
     """An OCF resource agent, such as those of the Debian package resource-agents.
 
     The agent runs unmodified, from `/usr/lib/ocf/resource.d/PROVIDER/NAME` on each server. It needs
@@ -172,6 +179,9 @@ class Ocf(ResourceType):
 
     If the agent is uninstalled while its resource runs, the cluster uses a saved copy to monitor
     and stop the resource.
+
+    With `runs`, the agent runs on every server of the group, and can be promoted. It then gets the
+    variables, notifications and tools of a Pacemaker clone.
 
     Secrets are written as `{file: PATH}` or `{env: NAME}`, and read on the server that runs the
     agent. They are passed to the agent only in its environment.
@@ -238,6 +248,19 @@ class Ocf(ResourceType):
         ge=0,
         le=100,
     )
+    notify: bool = field(
+        "Whether the instances of a resource with roles are told before and after each start, "
+        "stop, promotion and demotion, if the agent has the action `notify`.",
+        default=True,
+        impact="resource",
+    )
+    promote_timeout: Annotated[Duration, Field(ge=0.1, le=86400)] | None = field(
+        "Timeout for one promotion or demotion.",
+        default=None,
+        impact="none",
+        example="60s",
+        default_text=_ADVISED,
+    )
     check_parameters: bool = field(
         "Whether a server counts as not ready when the agent's `validate-all` fails there. Set it "
         "to false for an agent that rejects parameters with which it can start.",
@@ -274,6 +297,12 @@ class Ocf(ResourceType):
         return self.agent.endswith(":nvmet-port") or bool(
             {"portals", "nfs_ip"} & {*self.parameters}
         )
+
+    def why_only_once(self) -> str:
+        is_remote = self.agent.endswith(":Filesystem") and bool(ocf_mount(self.parameters)[1])
+        if self.level <= StartLevel.DISK and not is_remote:
+            return "addresses and disks run only on the group's owner"
+        return ""
 
     def uses(self) -> tuple[Use, ...]:
         directory = self.parameters.get("directory")
@@ -313,7 +342,11 @@ class Ocf(ResourceType):
 
     async def _validation(self, place: Place) -> StartCheck:
         given = (value for value in self.parameters.values() if isinstance(value, str))
-        if is_below_any(given, place.mount_points):
+        # A volume group is named without a path, and appears only with the group's raw disk.
+        awaits_disk = (
+            StartLevel.NAME < self.level < StartLevel.DISK and "/dev" in place.mount_points
+        )
+        if awaits_disk or is_below_any(given, place.mount_points):
             return StartCheck()
         call = self._call(place, "validate-all", await self._advised(place, "validate-all"))
         parameters = {**STAND_INS.get(self.agent, {}), **self.parameters}
@@ -365,7 +398,7 @@ class Ocf(ResourceType):
         settings = await self._settings(place)
         # A default pid file may be that of another instance, if a configuration file overrides it.
         named = {k: v for k, v in settings.items() if k in self.parameters or k == "pgdata"}
-        found = of_agent(self.agent, named, place.name)
+        found = of_agent(self.agent, named, plain_name(place.name))
         if self.agent == "heartbeat:VirtualDomain":
             definition = await _read(place, settings.get("config", ""))
             return Footprint(domains=tuple(re.findall(r"<name>([^</]+)</name>", definition)[:1]))
@@ -378,7 +411,7 @@ class Ocf(ResourceType):
         text = await self._custom_text(place)
         settings = await self._settings(place) if text else {}
         variables = {f"OCF_RESKEY_{name}": value for name, value in settings.items()}
-        variables["OCF_RESOURCE_INSTANCE"] = place.name
+        variables["OCF_RESOURCE_INSTANCE"] = plain_name(place.name)
         return Launch(text, text, variables, by_action=True, is_resident=False)
 
     async def start_limit(self, place: Place) -> float:
@@ -472,7 +505,8 @@ class Ocf(ResourceType):
 
     async def keep(self, place: Place, permit: Permit) -> None:
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._keep_monitoring(place, permit))
+            if self.runs not in PROMOTABLE:  # else the cluster agent calls `check_role`
+                tasks.create_task(self._keep_monitoring(place, permit))
             await keep_tracking(place, await self._footprint(place))
 
     async def _keep_monitoring(self, place: Place, permit: Permit) -> None:
@@ -530,6 +564,8 @@ class Ocf(ResourceType):
             "OCF_RESKEY_CRM_meta_on_node": place.server,
             "OCF_RESKEY_CRM_meta_on_node_uuid": place.server,
         }
+        name, siblings = plain_name(place.name), place.siblings()
+        known |= clone_variables(self.runs, name, place.server, siblings, notify=self.notify)
         return AgentCall(
             agent=self.agent,
             action=action,
@@ -538,6 +574,43 @@ class Ocf(ResourceType):
             parameters=self.parameters,
             more={**known, **(more or {})},
         )
+
+    # -- roles ---------------------------------------------------------------------------------
+
+    async def role_timing(self, place: Place) -> RoleTiming:
+        try:
+            notify = (await place.host.agents.metadata(self.agent)).action("notify")
+        except HostError:
+            notify = None
+        notify_s = (notify.timeout_s or TIMEOUT_S) if notify is not None and self.notify else 0.0
+        return RoleTiming(self.monitor_interval or await self._interval(place), notify_s)
+
+    async def check_role(self, place: Place, permit: Permit, *, periodic: bool) -> InstanceRole:
+        try:
+            if await _ocf_actions.is_acting(place):
+                return InstanceRole.UNKNOWN
+        except HostError:
+            return InstanceRole.UNKNOWN
+        interval = self.monitor_interval or await self._interval(place)
+        said = await self._ask(place, interval if periodic else 0.0)
+        if not permit.is_valid():
+            return InstanceRole.UNKNOWN
+        heard = heard_of(said, permit.epoch, place.host.agents.heard(place.name))
+        role = role_in(said)
+        is_well = said.exit_code in (SUCCESS, RUNS_AS_PRIMARY)
+        place.host.agents.note(place.name, Heard(permit.epoch, True) if is_well else heard)
+        return role
+
+    async def run_action(self, place: Place, action: str, permit: Permit) -> None:
+        own = self.promote_timeout if action != "notify" else None
+        call = self._call(place, action, own or await self._advised(place, action))
+        await _ocf_actions.run_supervised(place, call, permit)
+
+    async def _first_action(self, place: Place) -> str:
+        """Return `start`, or an action without effect if a primary runs that has to be kept."""
+        if self.runs in PROMOTABLE and role_in(await self._ask(place)) is InstanceRole.PRIMARY:
+            return "meta-data"
+        return "start"
 
     # -- start ---------------------------------------------------------------------------------
 
@@ -573,7 +646,8 @@ class Ocf(ResourceType):
                 await self._end(place, permit.epoch, view)
             place.host.processes.forget(place.name)
             async with place.host.agents.turn("start"):
-                call = self._call(place, "start", await self.start_limit(place))
+                action = await self._first_action(place)
+                call = self._call(place, action, await self.start_limit(place))
                 await place.host.agents.start(call, permit)
                 await _until_ended(place)
         await _until_ended(place)  # an earlier agent of the cluster may have begun it
@@ -627,7 +701,11 @@ class Ocf(ResourceType):
 
     async def deactivate(self, place: Place, epoch: int) -> None:
         view = await place.host.runners.observe(place.name)
-        if await self._was_started_by_hand(place) if view.epoch is None else view.epoch <= epoch:
+        if view.epoch is not None:
+            is_due = view.epoch <= epoch
+        else:
+            is_due = _ocf_actions.has_any(place) or await self._was_started_by_hand(place)
+        if is_due:
             await self._end(place, epoch, view)
 
     async def _was_started_by_hand(self, place: Place) -> bool:
@@ -646,6 +724,7 @@ class Ocf(ResourceType):
             if _judge(view)[0] is not ResourceState.ACTIVE:
                 # A start that is still under way must not interfere with the stop.
                 await place.host.runners.kill(place.name, epoch)
+            await _ocf_actions.kill_running(place, epoch)
             limit = await self.stop_limit(place)
             # Without a record it was mounted by hand. After a failed start it may not be ours.
             was_mounted = view.epoch is None or _judge(view)[0] is ResourceState.ACTIVE
@@ -667,6 +746,7 @@ class Ocf(ResourceType):
             await end_outside(place, await self._footprint(place), limit)
             place.host.agents.note(place.name, None)
             plan = StopPlan(grace_s=limit * GRACE_SHARE, settled=True)
+            await _ocf_actions.stop_all(place, epoch, plan)
             await stop_runner(place, place.host.runners, epoch, plan)
 
 

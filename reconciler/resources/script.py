@@ -28,6 +28,7 @@ from reconciler.resources._stopping import (
 from reconciler.resources._strays import find_footprint, undetected
 from reconciler.resources._wrappers import Launch
 from specs.declaration import live_field, resource_field
+from specs.instances import plain_name
 from specs.program import DEFAULT_PATH, ExitCodes
 from specs.resource import ResourceSpec
 from specs.scalars import Duration
@@ -200,6 +201,9 @@ class Script(Program):
         return StandbyScript(script, self.standby_timeout, environment, self.cwd)
 
     # -- state ---------------------------------------------------------------------------------
+
+    def why_only_once(self) -> str:
+        return "a script for standby servers needs a single owner" if self.has_standby else ""
 
     async def observe(self, place: Place) -> Observation:
         view = await place.host.runners.observe(place.name)
@@ -387,8 +391,8 @@ class Script(Program):
     def _environment(self, place: Place, action: str, epoch: int) -> dict[str, str]:
         given = script_variables(
             place.circumstances(),
-            group=place.group,
-            resource=place.name,
+            group=plain_name(place.group),
+            resource=plain_name(place.name),
             server=place.server,
             epoch=epoch,
             action=action,

@@ -40,6 +40,7 @@ from reconciler.resources._unit_advice import refusal
 from reconciler.resources._unit_workload import coverage, footprint_of, spelled_in
 from reconciler.resources._wrappers import of_clients
 from specs.declaration import live_field, resource_field
+from specs.instances import plain_name
 from specs.resource import DriftRule, ResourceSpec, Use
 from specs.scalars import Duration
 from specs.unit import unit_name
@@ -186,6 +187,9 @@ class Service(ResourceType):
     @property
     def _timeouts(self) -> UnitTimeouts:
         return UnitTimeouts(self.start_timeout, self.stop_timeout)
+
+    def why_only_once(self) -> str:
+        return ""
 
     async def start_limit(self, place: Place) -> float:  # noqa: ARG002 - `Units` extends it
         return self.start_timeout or ANSWER_S
@@ -410,8 +414,8 @@ class Service(ResourceType):
 
     def _variables(self, place: Place, epoch: int) -> dict[str, str]:
         return {
-            "CLUSTER_GROUP": place.group,
-            "CLUSTER_RESOURCE": place.name,
+            "CLUSTER_GROUP": plain_name(place.group),
+            "CLUSTER_RESOURCE": plain_name(place.name),
             "CLUSTER_SERVER": place.server,
             "CLUSTER_EPOCH": str(epoch),
         }

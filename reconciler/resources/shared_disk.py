@@ -1,6 +1,7 @@
 """A disk that is attached to several servers and used by one at a time."""
 
 import asyncio
+import re
 import shlex
 from collections.abc import Sequence
 from typing import Annotated, ClassVar, Literal
@@ -22,9 +23,16 @@ from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.strays import Stray
 from reconciler.ports.volumes import FileSystem, Mounted
 from reconciler.resources._consents import check_consent, spend_consent, use_consent
-from reconciler.resources._disk_fields import AbsolutePath, MountedDisk, MountPoint, is_stable
-from reconciler.resources._file_systems import needs_of
-from reconciler.resources._release import release_disk
+from reconciler.resources._disk_fields import (
+    NO_MOUNT_POINT,
+    RAW_LEVEL,
+    AbsolutePath,
+    MountedDisk,
+    MountPoint,
+    is_stable,
+)
+from reconciler.resources._file_systems import NO_PATH, needs_of
+from reconciler.resources._release import end_writers, raw_devices, release_disk, withdraw
 from reconciler.resources._scanning import refusal, scan
 from reconciler.resources._shared_access import SharedAccess
 from reconciler.resources._strays import hidden_mount
@@ -33,6 +41,8 @@ from specs.resource import Use
 from specs.scalars import Duration
 
 OBSERVE_TIMEOUT_S = 20.0
+_PLAIN = re.compile(r"/dev/disk/by-id/(?!dm-name-|dm-uuid-(?!mpath)|md-|lvm-)")
+"""Names of disks that no volume manager of the group can have created."""
 
 
 class SharedDisk(MountedDisk):
@@ -53,8 +63,9 @@ class SharedDisk(MountedDisk):
     other namespaces. Programs that use it get SIGTERM and, after `unmountGrace`, SIGKILL. If that
     fails, the server cannot release the disk and resets itself. A disk is never detached lazily.
 
-    Without a file system (`fileSystem: none`) programs of the group use the device under its name.
-    They must be resources of the group, because nothing else would stop them.
+    Without a file system (`fileSystem: none`) the owner offers the disk as the block device
+    /run/clusterctl-devices/RESOURCE. It may then hold partitions or LVM. A stop ends the programs
+    that have it open, and fails if anything still holds it.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -69,7 +80,6 @@ class SharedDisk(MountedDisk):
     """
 
     aliases: ClassVar[tuple[str, ...]] = ("sd",)
-    level: ClassVar[StartLevel] = StartLevel.DISK
 
     type: Literal["shared-disk"] = type_field("shared-disk", aliases, impact="resource")
     device: AbsolutePath | None = resource_field(
@@ -96,7 +106,9 @@ class SharedDisk(MountedDisk):
         default="scsi",
     )
     file_system: Literal["ext4", "xfs", "btrfs", "none"] = resource_field(
-        "File system type. With none, the raw device is used.", default="ext4"
+        "File system type. With none, the disk is the block device "
+        "/run/clusterctl-devices/RESOURCE, and is never formatted, checked or mounted.",
+        default="ext4",
     )
     mount_point: MountPoint | None = resource_field(
         "Directory that the file system is mounted on. It is created if it is missing.",
@@ -137,9 +149,7 @@ class SharedDisk(MountedDisk):
         if (self.file is None) == (self.device is None):
             raise ValueError("give either device or file")
         if (self.mount_point is None) != (self.file_system == "none"):
-            raise ValueError(
-                "a file system needs a mountPoint, and `fileSystem: none` must not have one"
-            )
+            raise ValueError(NO_MOUNT_POINT)
         if self.file and self.file_system == "none":
             raise ValueError("a file can only be used with a file system")
         if self.file and self.reservation != "none":
@@ -167,6 +177,14 @@ class SharedDisk(MountedDisk):
     def lacks_consent(self) -> bool:
         return self.file_system != "none" and self.format_consent is None
 
+    @property
+    def level(self) -> int:  # type: ignore[override]
+        """The position in the default start order. A logical volume needs its volume group."""
+        return RAW_LEVEL if self.raw_volumes() and _PLAIN.match(self.disk) else StartLevel.DISK
+
+    def raw_volumes(self) -> tuple[str, ...]:
+        return ("",) if self.mount_point is None else ()
+
     def uses(self) -> tuple[Use, ...]:
         disk = Use("device" if self.device else "file", self.disk, shared=True)
         return (disk, Use("mountPoint", self.mount_point)) if self.mount_point else (disk,)
@@ -187,6 +205,7 @@ class SharedDisk(MountedDisk):
             self.reservation != "none",
             self.unmount_grace,
             self.stop_timeout,
+            raw=self.mount_point is None,
         )
 
     async def observe(self, place: Place) -> Observation:
@@ -197,10 +216,13 @@ class SharedDisk(MountedDisk):
                 return Observation(ResourceState.PARTIAL, f"{_where(mounts)} by somebody else")
             return Observation(ResourceState.INACTIVE)
         lost = await self._access(place).lost(place, claim)
+        offered = raw_devices(place)
         if not mounts and self.mount_point is not None:
-            held = claim.reserved and not lost
+            held = (claim.reserved and not lost) or bool(offered)
             state = ResourceState.PARTIAL if held else ResourceState.INACTIVE
             return Observation(state, "the disk is not mounted", claim.epoch)
+        if claim.raw and not lost and not any(one.usable for one in offered):
+            return Observation(ResourceState.PARTIAL, NO_PATH, claim.epoch)
         problem = lost or self._wrong(mounts)
         if problem:
             own = [one for one in mounts if one.directory == self.mount_point]
@@ -271,6 +293,10 @@ class SharedDisk(MountedDisk):
         if view is not None:
             if self.mount_point is not None:
                 await self._mount(place, view.node, view.mounts, permit)
+            else:
+                # Unlike the disk itself, a loop device exists only on the owner, is not hidden by
+                # `volume gate`, and can be proven closed.
+                await place.host.disks.raw.offer(place.name, "", view.node, permit)
             return
         permit.check()
         node = await place.host.volumes.attach(self.disk, alone=True)
@@ -330,10 +356,13 @@ class SharedDisk(MountedDisk):
         """Remove every mount of the disk, release its reservation, then delete its local record."""
         volumes, disks = place.host.volumes, place.host.disks
         times, unmounted = (self.unmount_grace, self.stop_timeout), list[str]()
-        for name in dict.fromkeys((self.disk, claim.node if claim is not None else "")):
+        offered = raw_devices(place)
+        nodes = (one.node for one in offered if one.usable)
+        for name in dict.fromkeys((*nodes, self.disk, claim.node if claim is not None else "")):
             for mount in await volumes.mounts_of(name) if name else ():
                 await volumes.unmount(mount.directory, *times)
                 unmounted.append(mount.directory)
+        await withdraw(place, offered, *times)
         if claim is None:
             # A mount made by hand has copies too, which may have outlasted an earlier stop.
             if unmounted or ((left := await self._hidden(place)) and (left.certain or left.likely)):
@@ -342,6 +371,8 @@ class SharedDisk(MountedDisk):
         if claim.directory:
             # Unmount the directory too: the disk may be gone, or the spec may name another one.
             await volumes.unmount(claim.directory, self.unmount_grace, self.stop_timeout)
+        elif claim.node:
+            await end_writers(place, claim.node, *times)
         if claim.is_device:
             await self._access(place).let_go(place, claim)
         else:

@@ -12,10 +12,12 @@ from specs.rules.directory_rules import check_directories
 from specs.rules.disk_rules import check_disks
 from specs.rules.heartbeat_rules import check_heartbeat_paths
 from specs.rules.hybrid_rules import check_hybrid_disks
+from specs.rules.instance_rules import check_instances, check_placement
 from specs.rules.migration_rules import check_migrations
 from specs.rules.mirror_rules import check_mirrors
 from specs.rules.monitor_rules import check_monitors
 from specs.rules.proof_rules import advice_without_bmc, check_proofs, why_no_pair
+from specs.rules.raw_rules import check_raw_users
 from specs.rules.reference_rules import check_cycles, check_eligible, check_references
 from specs.rules.relation_rules import check_relations
 from specs.rules.size_rules import check_size
@@ -40,12 +42,15 @@ def check(specs: SpecSet) -> list[SpecProblem]:
         *check_addresses(specs),
         *check_disks(specs),
         *check_directories(specs),
+        *check_raw_users(specs),
         *check_mirrors(specs),
         *check_migrations(specs),
         *check_volumes(specs),
         *check_hybrid_disks(specs),
         *check_monitors(specs),
         *check_relations(specs),
+        *check_instances(specs),
+        *check_placement(specs),
         *check_typed_text(specs),
     ]
     if not any(problem.code == "E0201" for problem in found):

@@ -6,6 +6,7 @@ from enum import Enum, auto
 from specs.cluster import ClusterSpec
 from specs.errors import SpecProblem
 from specs.group import GroupSpec
+from specs.instances import ONCE, PRIMARY_REPLICA
 from specs.loading.yaml_text import Path
 from specs.resource import Resource
 from specs.spec_set import LoadedObject, ObjectRef, SpecSet
@@ -117,12 +118,16 @@ def why_no_pair(specs: SpecSet) -> str:
     return ""
 
 
+def _has_one_writer(resource: Resource) -> bool:
+    return resource.spec.one_writer and resource.spec.runs in (ONCE, PRIMARY_REPLICA)
+
+
 def unguarded(resources: Iterable[Resource]) -> list[str]:
     """Return the resources that would accept the writes of a replaced owner."""
     return [
         one.metadata.name
         for one in resources
-        if one.spec.one_writer or ((mirror := one.spec.mirror()) and mirror.asynchronous)
+        if _has_one_writer(one) or ((mirror := one.spec.mirror()) and mirror.asynchronous)
     ]
 
 
@@ -140,7 +145,7 @@ def _check_proof_none(
     specs: SpecSet, name: str, item: LoadedObject, spec: GroupSpec
 ) -> Iterator[SpecProblem]:
     path: Path = ("spec", "proofs", spec.proofs.index("none"))
-    exposed = [r.metadata.name for r in specs.resources_of(name) if r.spec.one_writer]
+    exposed = [r.metadata.name for r in specs.resources_of(name) if _has_one_writer(r)]
     if exposed:
         message = f"'none' would let two servers write to {', '.join(exposed)} and damage the data"
         yield item.problem(path, message, "E0502")

@@ -19,7 +19,7 @@ CIRCLES = {
 
 def check_relations(specs: SpecSet) -> Iterator[SpecProblem]:
     """Yield cycles and contradictions of `with`, `apart`, `after` and `stopAfter`."""
-    found = [*_check_cycles(specs)]
+    found = [*_check_cycles(specs)] or [*_check_stop_cycles(specs)]
     yield from found
     if found:
         return  # the other checks are undefined for a cycle
@@ -41,6 +41,21 @@ def _check_cycles(specs: SpecSet) -> Iterator[SpecProblem]:
             message = f"{verb}: {' -> '.join((circle[0], *told, circle[0]))}"
             item, path = places[0]
             yield item.problem(path, message, "E0209")
+
+
+def _check_stop_cycles(specs: SpecSet) -> Iterator[SpecProblem]:
+    """Yield cycles that mix `with` and `after`, in which no group could start first."""
+    groups = specs.groups
+    graph = {
+        name: [other for other in group.spec.stops_with if other in groups]
+        for name, group in groups.items()
+    }
+    for circle in circles(graph):
+        message = (
+            f"each group waits for the next (whenStopped): {' -> '.join((*circle, circle[0]))}"
+        )
+        item = specs.objects[ObjectRef("Group", circle[0])]
+        yield item.problem(("metadata", "name"), message, "E0209")
 
 
 def _graph(groups: Mapping[str, Group], key: str) -> dict[str, list[str]]:

@@ -16,5 +16,6 @@ def check_written(specs: SpecSet, written: Collection[str]) -> Iterator[SpecProb
     for name, resource in specs.resources.items():
         ref = ObjectRef("Resource", name)
         if str(ref) in written:
+            code = "E0332" if resource.spec.is_disk else "E0317"
             for path, message in resource.spec.refusals(networks):
-                yield specs.objects[ref].problem(path, message, "E0317")
+                yield specs.objects[ref].problem(path, message, code)

@@ -1,6 +1,7 @@
 """`python -m tests.simulation --seeds 0:200 [--jobs 2] [--resume FILE]`, or `--seed 17` with
 `--trace` or `--shrink`. `--size 5` fixes the number of servers; else the seed chooses. `--size 2`
-plays pairs. `--without` takes out a guard of the product, to see what notices."""
+plays pairs. `--roles` adds a resource with instances. `--without` takes out a guard of the product,
+to see what notices."""
 
 import argparse
 import contextlib
@@ -51,11 +52,11 @@ def commit() -> str:
     return found.stdout.strip()
 
 
-def play_one(tree: str, missing: str, work: tuple[int, int]) -> Finished:
+def play_one(tree: str, missing: str, work: tuple[int, int], *, roles: bool = False) -> Finished:
     """A fault of the simulator itself is a failed seed too, and ends no long run."""
     seed, servers = work
     try:
-        outcome = run_seed(seed, servers)
+        outcome = run_seed(seed, servers, roles=roles)
     except Exception as error:  # noqa: BLE001 - whatever it is, it has a seed
         outcome = Outcome(seed, f"the simulator broke: {error!r}", (traceback.format_exc(),))
     if outcome.violation is not None:
@@ -72,9 +73,9 @@ def _begin_worker(parent_gone: int = signal.SIGKILL) -> None:
 
 
 def _run_many(
-    work: list[tuple[int, int]], jobs: int, tree: str, missing: str
+    work: list[tuple[int, int]], jobs: int, tree: str, missing: str, *, roles: bool = False
 ) -> Iterator[Finished]:
-    play = partial(play_one, tree, missing)
+    play = partial(play_one, tree, missing, roles=roles)
     if jobs == 1:
         gc.freeze()
         yield from map(play, work)
@@ -92,7 +93,7 @@ class Run:
 
     def __init__(self, options: argparse.Namespace) -> None:
         self.tree, self.without, self.jobs = commit(), options.without or "", options.jobs
-        seeds = range(*options.seeds)
+        self.roles, seeds = options.roles, range(*options.seeds)
         self.all = [(seed, options.size or size_of(seed)) for seed in seeds]
         self.progress = Progress(options.resume, self.without)
         self.work = [found for found in self.all if found not in self.progress.done]
@@ -105,7 +106,9 @@ class Run:
             print(f"{len(self.all) - len(self.work)} seeds were run before (at {known})")
         ended = False
         try:
-            for finished in _run_many(self.work, self.jobs, self.tree, self.without):
+            for finished in _run_many(
+                self.work, self.jobs, self.tree, self.without, roles=self.roles
+            ):
                 self._add(finished)
             ended = True
         except KeyboardInterrupt:
@@ -130,6 +133,7 @@ class Run:
     def _tell_failure(self, finished: Finished) -> None:
         seed, servers = finished.seed, finished.servers
         again = f"{shlex.quote(sys.executable)} -m tests.simulation --seed {seed} --size {servers}"
+        again += " --roles" if self.roles else ""
         if self.without:
             again += f" --without {shlex.quote(self.without)}"
         print(f"seed {seed} ({servers} servers) at {self.tree}: {finished.violation}")
@@ -147,10 +151,10 @@ class Run:
 def one(options: argparse.Namespace) -> int:
     seed, servers = options.seed, options.size or size_of(options.seed)
     if options.shrink:
-        faults, outcome = shrink(seed, servers)
+        faults, outcome = shrink(seed, servers, roles=options.roles)
         print("\n".join(str(fault) for fault in faults))
     else:
-        outcome = run_seed(seed, servers)
+        outcome = run_seed(seed, servers, roles=options.roles)
     if options.trace:
         print("\n".join(outcome.trace))
     print(f"seed {seed} ({servers} servers): {outcome.violation or 'ok'}")
@@ -183,6 +187,7 @@ def _options() -> argparse.Namespace:
     parser.add_argument(
         "--size", type=_positive, help="servers (2: a pair); else the seed chooses 3 or 5"
     )
+    parser.add_argument("--roles", action="store_true", help="add a resource with instances")
     parser.add_argument("--trace", action="store_true", help="print what happened")
     parser.add_argument("--shrink", action="store_true", help="leave out what is not needed")
     parser.add_argument("--jobs", type=_positive, default=2)
@@ -193,6 +198,8 @@ def _options() -> argparse.Namespace:
     options = parser.parse_args()
     if options.seed is None and (options.trace or options.shrink):
         parser.error("--trace and --shrink need a --seed")
+    if options.roles and options.resume:
+        parser.error("--resume records only seeds without --roles")
     return options
 
 

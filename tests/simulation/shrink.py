@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from hypothesis.errors import NoSuchExample
 
 from tests.support.simulator.chaos import run_seed, size_of
-from tests.support.simulator.faults import Fault, draw
+from tests.support.simulator.faults import Fault, draw, draw_with_roles
 from tests.support.simulator.play import Outcome
 
 MOST_RUNS = 200
@@ -53,11 +53,14 @@ def smallest(
     return best
 
 
-def shrink(seed: int, size: int | None = None) -> tuple[tuple[Fault, ...], Outcome]:
+def shrink(
+    seed: int, size: int | None = None, *, roles: bool = False
+) -> tuple[tuple[Fault, ...], Outcome]:
     """The smallest schedule found that breaks the same invariant, and its run."""
     servers = size or size_of(seed)
-    faults = draw(seed, tuple(f"n{i}" for i in range(1, servers + 1)), GROUPS)
-    first = run_seed(seed, servers, faults)
+    drawing = draw_with_roles if roles else draw
+    faults = drawing(seed, tuple(f"n{i}" for i in range(1, servers + 1)), GROUPS)
+    first = run_seed(seed, servers, faults, roles=roles)
     wanted, tried = invariant_of(first.violation), {faults: first}
     if first.violation is None:
         return faults, first
@@ -66,7 +69,7 @@ def shrink(seed: int, size: int | None = None) -> tuple[tuple[Fault, ...], Outco
         if part not in tried:
             if len(tried) > MOST_RUNS:
                 return False
-            tried[part] = run_seed(seed, servers, part)
+            tried[part] = run_seed(seed, servers, part, roles=roles)
         return invariant_of(tried[part].violation) == wanted
 
     best = smallest(faults, fails)

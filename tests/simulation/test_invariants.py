@@ -19,6 +19,7 @@ from tests.support.simulator.facts import (
     Applied,
     Copied,
     Deadline,
+    Deceived,
     Down,
     End,
     Exclusive,
@@ -31,6 +32,7 @@ from tests.support.simulator.facts import (
     PairShot,
     PowerCommand,
     Powered,
+    Primary,
     Renewed,
     Resumed,
     SpareRuns,
@@ -128,6 +130,10 @@ CASES: dict[str, tuple[History, History]] = {
     "pause_kept": (
         [up(1), Stored(2, ("run", "pauses", "cluster"), None, Pause(target="cluster"))],
         [stored(3, ONE, TWO)],
+    ),
+    "one_primary": (
+        [stored(0, None, ONE), Primary(1, "n1", "a@n1", "pg@n1", True), tick(9)],
+        [stored(10, ONE, TWO)],
     ),
     "serves_once": (
         [up(1), up(2, "n2", 2), Still(2.9, "n1", "a", "a-0", True), tick(9)],
@@ -282,6 +288,21 @@ def test_a_broken_history_fails_and_a_whole_one_does_not(kind: type) -> None:
 
 OTHERS: dict[str, tuple[str, History]] = {
     "a spare without the file": ("one_holder", [SpareRuns(1, "n1", True)]),
+    "a promotion without the grant": (
+        "one_primary",
+        [stored(0, None, ONE), Primary(1, "n2", "a@n2", "pg@n2", True)],
+    ),
+    "two primaries after a lie": (
+        "one_primary",
+        [
+            stored(0, None, ONE),
+            Primary(1, "n1", "a@n1", "pg@n1", True),
+            Deceived(2, "n1", "n1-1"),
+            stored(2, ONE, TWO),
+            Primary(3, "n2", "a@n2", "pg@n2", True),
+            tick(4.1),
+        ],
+    ),
     "a stale holder": ("one_holder", [Acknowledged(1, ("n1",)), HolderFile(2, "n2", True)]),
     "a fence loop": (
         "pair_fence",

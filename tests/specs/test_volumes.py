@@ -4,42 +4,13 @@ import pytest
 
 from specs.diff import diff
 from specs.errors import SpecProblem
-from specs.loading.load import Source, load
 from specs.rules.check import check
 from specs.rules.volume_rules import check_moves
-from specs.spec_set import SpecSet
-from tests.specs.sets import CLUSTER, GROUP, joined, server
-from tests.support.resources.places import REGISTRY
+from tests.specs.sets import CLUSTER, joined
+from tests.specs.volumes_setup import OTHER, PAIR, SERVERS, divided, specs_of
 
-SERVERS = [server(number).split("  fencing:")[0] for number in (1, 2, 3)]
-PAIR = GROUP.replace("[n1, n2, n3]", "[n1, n2]")
-OTHER = PAIR.replace("name: web", "name: db")
 DATA = "{name: data, size: 64MiB, mountPoint: /srv/a}"
 WAL = "{name: wal, size: 16MiB, mountPoint: /srv/b}"
-
-
-def divided(*volumes: str, name: str = "disk", group: str = "web", **more: object) -> str:
-    lines = [f"  {key}: {value}" for key, value in more.items()]
-    if volumes:
-        lines += ["  volumes:", *(f"    - {volume}" for volume in volumes)]
-    return "\n".join(
-        [
-            "apiVersion: clusterctl/v1",
-            "kind: Resource",
-            f"metadata: {{name: {name}}}",
-            "spec:",
-            f"  group: {group}",
-            "  type: mirror-disk",
-            f"  file: /var/lib/{name}.img",
-            *lines,
-            "",
-        ]
-    )
-
-
-def specs_of(*texts: str) -> SpecSet:
-    text = joined(CLUSTER, *SERVERS, PAIR, OTHER, *texts)
-    return load([Source("web.yaml", text.encode())], REGISTRY)
 
 
 def problems(*texts: str) -> list[SpecProblem]:

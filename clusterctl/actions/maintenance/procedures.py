@@ -46,6 +46,7 @@ from reconciler.decide.records.maintenance import (
 )
 from reconciler.decide.snapshot import Snapshot
 from reconciler.ports.store import Put
+from specs.instances import is_instance
 from specs.loading.load import TypeCatalogue
 
 Amendment = Callable[[Procedure, StoredRecords], Procedure]
@@ -91,7 +92,11 @@ async def plan_procedure(
         servers=order.servers or snapshot.specs.workers,
         who=who(),
         generation=_generation(records),
-        homes={g: home for g in snapshot.specs.groups if (home := online_on(snapshot, g))},
+        homes={
+            g: home
+            for g in snapshot.specs.groups
+            if not is_instance(g) and (home := online_on(snapshot, g))
+        },
         **order.settings,
     )
     is_shutdown = order.kind is ProcedureKind.CLUSTER_SHUTDOWN

@@ -43,7 +43,8 @@ def _is_needed(records: StoredRecords, server: str, stopping: set[str]) -> bool:
     vote for the store's quorum.
     """
     leaving = {name for name, cordon in records.cordons.items() if cordon.ending_boot}
-    owns = any(not _is_released(records, group) for group in records.groups_on.get(server, ()))
+    held = (group for group, owned in records.groups.items() if owned.owner == server)
+    owns = any(not _is_released(records, group) for group in held)  # instances, too
     if owns or records.pending_operations(f"server/{server}") or stopping & leaving:
         return True
     found = handover(server, records.spare, records.pair, records.sessions, records.cordons)

@@ -14,6 +14,7 @@ from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.objects import Ref, find_ref, parse_ref
 from clusterctl.language import _
 from clusterctl.render.events import WHOLE_OUTPUT, event_line
+from clusterctl.render.instances import instance_lines
 from clusterctl.render.rows import NEEDS, document
 from clusterctl.text.table import clean
 from clusterctl.text.translating import verbatim
@@ -69,9 +70,15 @@ def _lines(
     lines += [f"  not ready: {clean(one['text'])}" for one in status.get("notReady", ())]
     if status.get("nextCommand"):
         lines.append(f"  next: {clean(status['nextCommand'])}")
+    instances = cluster.group(ref.name).instances if ref.kind == "Group" else ()
+    for one in instances:
+        if one.needs_attention:
+            lines += [f"  why: {clean(one.problem)}", f"  next: {one.next_command}"]
     if ref.kind in ("Group", "Resource"):
         lines.append(f"  output: clusterctl logs {ref.short}")
-    fields = _fields(status, 2, skip=("reasons", "nextCommand", "notReady"))
+    if instances:
+        lines += ["", *(f"  {line}" for line in instance_lines(instances, cli.style))]
+    fields = _fields(status, 2, skip=("reasons", "nextCommand", "notReady", "instances"))
     lines += ["", _("Status"), *map(verbatim, fields)]
     if ref.kind != "Operation":
         lines += ["", f"Spec (r{cluster.revision})"]
@@ -118,7 +125,7 @@ def _fields(value: dict[str, Any], indent: int, skip: tuple[str, ...] = ()) -> l
 def _one(entry: Any) -> str:
     if isinstance(entry, dict):
         return ", ".join(
-            f"{key} {clean(str(item))}"
+            f"{key} {clean(' '.join(item) if key == 'activeOn' else str(item))}"
             for key, item in entry.items()
             if item is not False and item not in (None, "", [])
         )

@@ -215,7 +215,7 @@ def _print(cli: CliContext, cluster: ClusterState, selection: Selection, output:
     else:
         wide, tables = output == "wide", []
         for kind, some in groupby(refs, key=lambda ref: ref.kind):
-            first, *others = headers(kind, wide=wide)
+            first, *others = headers(cluster, kind, wide=wide)
             heading = (first if len(selection.names) == 1 else kind.upper(), *others)
             rows = [row(cluster, ref, cli.style, wide=wide) for ref in some]
             tables.append("\n".join(table(heading, rows)))

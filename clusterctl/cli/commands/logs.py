@@ -15,7 +15,7 @@ from clusterctl.cli.grammar import OBJECT, SERVER, watch_option
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.client.logs import HOLD_S, LogLine, Logs, asking
+from clusterctl.client.logs import HOLD_S, LogLine, Logs, asking, lines_of
 from clusterctl.client.objects import Ref, find_ref, parse_ref
 from clusterctl.text.style import Style
 from clusterctl.text.table import clean
@@ -141,7 +141,7 @@ async def _local(name: str, query: LogQuery, show: Callable[[Logs], None]) -> No
     async with aclosing(answers(config, query_about(query, ref, None), {})) as batches:
         async for data in batches:
             batch = LogBatch.from_bytes(data)
-            lines = [LogLine(at, config.server, source, text) for at, source, text in batch.lines]
+            lines = lines_of(config.server, batch)
             show(Logs(lines, {config.server: batch.note} if batch.note else {}, frozenset()))
             found |= bool(lines)
     if _has_failed(batch):

@@ -44,7 +44,7 @@ def list_(cli: CliContext, all_: bool, output: str) -> ExitCode:
         click.echo(json.dumps([document(cluster, ref) for ref in refs], indent=2))
         return ExitCode.DONE
     rows = [row(cluster, ref, cli.style, wide=True) for ref in refs]
-    for line in table(headers("Operation", wide=True), rows):
+    for line in table(headers(cluster, "Operation", wide=True), rows):
         click.echo(cli.style.plain(line))
     return ExitCode.DONE
 

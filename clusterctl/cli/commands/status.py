@@ -17,6 +17,7 @@ from clusterctl.client.local_pair import (
     raise_if_forked,
 )
 from clusterctl.client.quorum import QuorumLost
+from clusterctl.render.instances import roles_cell
 from clusterctl.render.jobs import job_lines
 from clusterctl.render.rows import fencing
 from clusterctl.text.style import Style
@@ -224,11 +225,13 @@ def _heartbeats(heartbeats: dict[str, dict[str, str]], style: Style) -> str:
 
 
 def _groups(cluster: ClusterState, found: Health, style: Style) -> list[str]:
+    has_roles = any(view.instances for view in found.groups)
     rows = [
         (
             view.name,
             style.mark(view.phase) + paused_mark(cluster.records, f"group/{view.name}"),
             view.owner or "-",
+            *([roles_cell(view.instances, style)] if has_roles else []),
             since(view.since_wall, cluster.wall),
             str(view.epoch),
             view.previous_owner or "-",
@@ -236,4 +239,5 @@ def _groups(cluster: ClusterState, found: Health, style: Style) -> list[str]:
         )
         for view in found.groups
     ]
-    return table(("GROUP", "STATE", "ON", "SINCE", "EPOCH", "BEFORE", "CAUSE"), rows)
+    roles = ["INSTANCES"] if has_roles else []
+    return table(("GROUP", "STATE", "ON", *roles, "SINCE", "EPOCH", "BEFORE", "CAUSE"), rows)

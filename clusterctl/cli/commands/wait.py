@@ -18,9 +18,10 @@ from clusterctl.views.cluster_state import ClusterState, follow
 from clusterctl.views.pair import PairState
 from reconciler.decide.records import Phase
 
+HEALTHY = "healthy"
 _STATES = {
     "Cluster": tuple(str(state) for state in PairState),
-    "Group": tuple(str(phase) for phase in Phase),
+    "Group": (*(str(phase) for phase in Phase), HEALTHY),
     "Server": ("online", "suspect", "offline", "fenced", "unknown"),
     "Resource": ("active", "inactive", "partial", "failed", "unknown"),
     "Operation": ("pending", "running", "done", "failed"),
@@ -54,7 +55,8 @@ def command(
 ) -> ExitCode:
     """Wait until an object is in STATE: a group's phase, a server's state, exists or deleted.
 
-    A cluster of two servers is unprotected, armed or protected.
+    A group is also healthy if it is online, and each instance that should run does so with the
+    current spec. A cluster of two servers is unprotected, armed or protected.
 
     The object does not have to exist yet. Exit 0 when it is in STATE, 6 if it cannot get there
     without an operator, and 7 on timeout. Several objects must all be in STATE at the same time.
@@ -146,6 +148,11 @@ class Watched:
         self.unmet = {}
         for ref in self._targets:
             state, reasons = _state(cluster, ref)
+            if HEALTHY in self._wanted and ref.kind == "Group" and state == Phase.ONLINE:
+                troubled = (one for one in cluster.group(ref.name).instances if one.needs_attention)
+                if not (problems := "; ".join(one.problem for one in troubled)):
+                    continue
+                reasons = f", but {problems}"
             if state not in self._wanted and (state == "deleted" or "exists" not in self._wanted):
                 exists = "does not exist" if state == "deleted" else f"is {state}"
                 self.unmet[ref] = clean(f"{ref.short} {exists}{reasons}")
@@ -163,6 +170,7 @@ def _state(cluster: ClusterState, ref: Ref) -> tuple[str, str]:
         return pair.state.value, f" ({pair.missing})" if pair.missing else ""
     status = document(cluster, ref)["status"]
     reasons = "; ".join(status.get("reasons", ()))
+    reasons = status["reason"] if "activeOn" in status else reasons
     return str(status.get("phase") or status.get("state") or "exists"), (
         f" ({reasons})" if reasons else ""
     )

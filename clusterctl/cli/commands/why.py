@@ -41,7 +41,10 @@ def command(cli: CliContext, ref: str, output: str) -> ExitCode:
                     f"`why` cannot explain {wanted.short} (supported kinds: {kinds})"
                 )
             await require(connection, wanted)
-            cluster = await read_cluster_state(connection, NEEDS[wanted.kind], cli.types())
+            servers = ("Server", "ServerGroup") if wanted.kind == "Group" else ()
+            cluster = await read_cluster_state(
+                connection, (*NEEDS[wanted.kind], *servers), cli.types()
+            )
             return explained(wanted, cluster, await read_events(connection))
 
     try:

@@ -22,6 +22,7 @@ from reconciler.decide.local.ordering import dependencies
 from reconciler.decide.snapshot import Specs
 from reconciler.loops.start_order import ordered
 from specs.document import API_VERSION
+from specs.instances import is_instance
 from specs.monitor import MonitorSpec
 
 PROGRAM = str(Path(__file__).with_name("in_lab.py"))
@@ -40,7 +41,7 @@ class StandIns:
         self._specs = specs
         self.names = {name: f"n{number}" for number, name in enumerate(sorted(specs.servers), 1)}
         following = {name for name, pairing in specs.pairings.items() if pairing.follows}
-        self.groups = sorted(specs.groups.keys() - following)
+        self.groups = sorted(g for g in specs.groups.keys() - following if not is_instance(g))
         self._first, *self._others = (one.name for one in specs.cluster.spec.networks)
         self.pings = {n: m.spec for n, m in specs.monitors.items() if m.spec.type == "ping"}
 
@@ -120,6 +121,11 @@ class StandIns:
 
     def _group(self, lab: plan.Plan, group: str) -> Iterator[_Object]:
         rules = self._specs.groups[group].spec
+        if rules.placement or rules.with_instance or group in self._specs.cloned:
+            raise UsageError(
+                f"a lab cannot stand in for group {group}, which uses `runs`, `placement` or "
+                "`withInstance`; use clusterctl simulate"
+            )
         spec = rules.model_dump(mode="json", by_alias=True, exclude_defaults=True)
         if rules.server_groups is None:
             spec["servers"] = [self.names[name] for name in self._specs.servers_of(group)]

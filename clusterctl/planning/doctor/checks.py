@@ -20,6 +20,7 @@ from clusterctl.planning.rules.fence_rules import (
     without_a_switch,
 )
 from clusterctl.views.cordon import cordon_words, undrain
+from clusterctl.views.group import group_view
 from clusterctl.views.liveness import HEARD
 from clusterctl.views.maintenance import (
     pause_notes,
@@ -673,6 +674,18 @@ def _readiness(context: CheckContext) -> Iterator[Check]:
             yield Check("coverage", group, Result.WARN, warning.text)
 
 
+def _instances(context: CheckContext) -> Iterator[Check]:
+    """Check the instances of each group whose resources run on every server."""
+    for name in sorted(context.specs.groups.keys() & context.records.instances_of.keys()):
+        instances = group_view(name, context.records).instances
+        troubled = [one for one in instances if one.needs_attention]
+        for one in troubled:
+            yield Check("instances", name, Result.WARN, one.problem, one.next_command)
+        if not troubled:
+            roles = ", ".join(f"{one.server} {one.word}" for one in instances)
+            yield Check("instances", name, Result.PASS, roles)
+
+
 def _stray_checks(context: CheckContext) -> Iterator[Check]:
     """Report the standbys on which a second instance would go undetected."""
     specs, owned = context.specs, context.records.groups
@@ -736,6 +749,7 @@ CHECKS: tuple[Callable[[CheckContext], Iterator[Check]], ...] = (
     _mirrors,
     _relations,
     _readiness,
+    _instances,
     _stray_checks,
     _differences,
     _upgrade,

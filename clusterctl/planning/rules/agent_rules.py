@@ -14,6 +14,7 @@ from reconciler.agent_metadata import seconds_of
 from reconciler.decide.records.agent_metadata import AgentAnswer, AgentMetadata, AgentParameter
 from reconciler.resources.ocf import Ocf
 from specs.errors import SpecErrors, SpecProblem, nearest
+from specs.instances import PROMOTABLE
 from specs.rules.check import errors_of
 from specs.scalars import format_duration
 from specs.spec_set import LoadedObject, ObjectRef
@@ -80,6 +81,20 @@ def _problems(
         if metadata not in known[:number]:
             yield from check_parameters(item, spec, metadata)
             yield from _times(item, spec, metadata)
+            yield from _roles(item, spec, metadata)
+
+
+def _roles(item: LoadedObject, spec: Ocf, metadata: AgentMetadata) -> Iterator[SpecProblem]:
+    has_roles = all(metadata.action(name) for name in ("promote", "demote"))
+    if spec.runs in PROMOTABLE and not has_roles:
+        text = f"{spec.agent} has no actions promote and demote; use `runs: everywhere`"
+        yield item.problem(("spec", "runs"), text, "E0210")
+    elif has_roles and spec.runs not in PROMOTABLE:
+        text = (
+            f"{spec.agent} has the roles primary and replica, but is never promoted; set "
+            "`runs: primary-replica` unless you want a single instance without replication"
+        )
+        yield item.problem(("spec", "agent"), text, "W0647")
 
 
 def check_parameters(

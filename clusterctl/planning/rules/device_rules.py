@@ -47,7 +47,7 @@ def check_devices(
         for server in specs.eligible_servers(group):
             said = facts.get(server)
             storage = said.storage if said is not None else None
-            found += _on(server, specs, specs.objects[ref], resource, storage)
+            found += _on(server, specs, specs.objects[ref], resource, storage, proposal.old)
             found += _too_small(server, specs, resource, facts, sides)
             mirror = resource.spec.mirror()
             if storage is not None and mirror is not None and is_new:
@@ -108,6 +108,7 @@ def _on(
     item: LoadedObject,
     resource: Resource,
     facts: StorageFacts | None,
+    old: SpecSet,
 ) -> Iterator[SpecProblem]:
     devices = _devices(server, specs, resource)
     points = [use for use in resource.spec.uses() if use.is_mount_point]
@@ -116,7 +117,16 @@ def _on(
             text = f"{server} has not reported its devices, so they were not checked"
             yield item.problem(devices[0].path, text, "W0611")
         return
+    before = old.resources.get(resource.metadata.name)
+    kept = {use.name for use in before.spec.uses()} if before else set()
     for use in devices:
+        device = facts.device(use.name)
+        if device and device.use and device.is_used_by_content and resource.spec.raw_volumes():
+            # The start still refuses a device that this server really uses.
+            if use.name not in kept:
+                text = f"{use.name} is {device.use} on {server}, which must no longer use it"
+                yield item.problem(use.path, text, "W0640")
+            continue
         mounted = [f"mounted on {point.name}" for point in points]
         yield from _device(server, item, use, mounted, facts)
     for point in points:

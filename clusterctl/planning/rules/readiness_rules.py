@@ -15,6 +15,7 @@ from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Session
 from reconciler.decide.records.readiness import Findings, Inquiry, Lack, LackCode, ServerReadiness
 from specs.errors import SpecProblem
+from specs.instances import ONCE, plain_name
 from specs.resource import Resource
 from specs.spec_set import ObjectRef, SpecSet
 
@@ -67,8 +68,10 @@ def reports_after(
     old, new = proposal.old.resources, proposal.new.resources
     freed, found = _freed_ports(proposal, records), {}
     for server, report in reports(records).items():
-        kept = (name for name in report.checked if name in new and old.get(name) == new[name])
-        lacks = {name: report.lacks.get(name, ()) for name in kept}
+        lacks: dict[str, tuple[Lack, ...]] = {}
+        for reported in report.checked:
+            if (name := plain_name(reported)) in new and old.get(name) == new[name]:
+                lacks[name] = (*lacks.get(name, ()), *report.lacks.get(reported, ()))
         for name, answer in survey.answers.get(server, {}).items():
             lacks[name] = tuple(one for one in answer if one not in freed[server])
         checked = {name: new[name].spec.group for name in lacks if name in new}
@@ -127,7 +130,10 @@ def _freed_ports(proposal: Proposal, records: StoredRecords) -> defaultdict[str,
         spec = proposal.old.resources[name].spec
         owned, served = records.groups.get(spec.group), getattr(spec, "started_when", None)
         if served and owned and owned.owner and name not in owned.stopped_resources:
-            freed[owned.owner].add(Lack(code=LackCode.PORT, name=f"{served.address}:{served.port}"))
+            port = Lack(code=LackCode.PORT, name=f"{served.address}:{served.port}")
+            others = records.instances_of.get(spec.group, []) if spec.runs != ONCE else []
+            for server in (owned.owner, *others):
+                freed[server].add(port)
     return freed
 
 

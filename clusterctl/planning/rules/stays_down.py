@@ -17,6 +17,7 @@ from reconciler.decide.ownership.placement import Placing, candidates
 from reconciler.decide.records import Wanted
 from reconciler.decide.records.readiness import ServerReadiness
 from reconciler.decide.snapshot import Snapshot, Specs
+from specs.instances import instance_name, is_instance
 
 STAYS_DOWN = "stays-down"
 
@@ -32,16 +33,19 @@ def check_stays_down(change: Change) -> Iterator[Hold]:
         return
     present = _with_reports(records, records.server_readiness)
     future = _with_reports(records, reports_after(proposal, records, change.survey))
-    stopping = {one.group: one for one in change.effects if one.stops_on}
+    stopping = {one.group: one for one in change.effects if one.stops_on and not one.servers}
     for group in sorted(old.groups.keys() & new.groups.keys() & records.groups.keys()):
         owned, stop = records.groups[group], stopping.get(group)
-        if owned.owner is None or owned.wanted is Wanted.OFFLINE:
+        if owned.owner is None or owned.wanted is Wanted.OFFLINE or is_instance(group):
             continue
         if stop and not (stop.starts_on or stop.resources or stop.kind is ImpactKind.UNKNOWN):
             yield Hold(STAYS_DOWN, f"group/{group}", f"group/{group} stays down: {stop.text}")
             continue
         restarts = bool(stop and stop.starts_on)
-        is_changed = old.resources_of(group) != new.resources_of(group)
+        is_changed = any(
+            old.resources_of(name) != new.resources_of(name)
+            for name in (group, instance_name(group, owned.owner))
+        )
         if not (restarts or is_changed or old.servers_of(group) != new.servers_of(group)):
             continue
         if not restarts and all(_obstacles(before, present, group).values()):
@@ -67,7 +71,7 @@ def _successors(records: StoredRecords, old: Specs, new: Specs) -> list[str]:
         for name, resource in specs.resources_of(group).items():
             yield from (name, *resource.spec.addresses(), *(u.name for u in resource.spec.uses()))
 
-    added = sorted(new.groups.keys() - old.groups.keys())
+    added = sorted(name for name in new.groups.keys() - old.groups.keys() if not is_instance(name))
     running = (group for group, owned in records.groups.items() if owned.owner and added)
     in_use = {one for group in running for one in belongings(old, group)}
     return [group for group in added if not in_use.isdisjoint(belongings(new, group))]
@@ -105,7 +109,7 @@ def _obstacles(snapshot: Snapshot, records: StoredRecords, group: str) -> dict[s
     return {
         one.server: missing.get(one.server)
         or ("" if one.eligible or one.server == owner else one.reason)
-        for one in candidates(snapshot, group, Placing(by_operator=True))
+        for one in candidates(snapshot, group, Placing(by_operator=True, instances=False))
     }
 
 

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from clusterctl.planning.rules.rule import Change
 from specs.errors import SpecProblem
+from specs.instances import plain_name
 from specs.spec_set import ObjectRef
 
 
@@ -11,7 +12,8 @@ def check_stop_timeouts(change: Change) -> Iterator[SpecProblem]:
     specs, took_s = change.proposal.new, dict[str, float]()
     for report in change.records.group_status.values():
         for one in report.resources:
-            took_s[one.name] = max(took_s.get(one.name, 0.0), (one.stop_ms or 0.0) / 1000)
+            name = plain_name(one.name)
+            took_s[name] = max(took_s.get(name, 0.0), (one.stop_ms or 0.0) / 1000)
     for name, resource in specs.resources.items():
         ref = ObjectRef("Resource", name)
         limit_s = resource.spec.stop_timeout  # None in types that ask their unit or agent

@@ -185,7 +185,7 @@ class BoundMirrors(LinuxMirrorEngines):
         elif _would_grow_unchecked(plan, view):
             pass  # a new engine takes its place
         elif binding is not None and binding.data == plan.data and not binding.held:
-            binding = await self._refreshed(plan.name, binding, view)
+            binding = await self._refreshed(plan.name, binding.following(plan), view)
             # DRBD must not be set up again with new metadata in place of a lost file.
             is_guarded = view.serves or plan.engine != "drbd"
             if binding and (is_guarded or await self._io(plan.name, bindings.is_used, binding)):

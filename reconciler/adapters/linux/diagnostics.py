@@ -10,6 +10,7 @@ from reconciler import children, json_lines
 from reconciler.config import AgentConfig
 from reconciler.decide.records.logs import LogBatch, LogQuery
 from reconciler.ports.host import HostError, Network
+from specs.instances import instance_name
 from specs.resource import Resource
 
 _MAX_ANSWER = 2**20
@@ -29,6 +30,9 @@ async def answers(
     if query.topic == "neighbours" and network is not None:
         yield (await _neighbours(query, network)).to_bytes()
         return
+    instances = (instance_name(name, config.server) for name in query.resources)
+    here = (name for name in instances if name in resources or not resources)
+    query = query.model_copy(update={"resources": (*query.resources, *here)})
     request = query.model_dump(mode="json") | {
         "run_directory": str(config.run_directory),
         "state_directory": str(config.state_directory),

@@ -54,10 +54,13 @@ def reading(path: str) -> Iterator[OsBlockFile]:
         yield disk
 
 
-def identify(path: str) -> Identity:
-    """Return the identity of what is at `path` now. Raises `OSError`."""
-    if not (medium := medium_of(path)):
-        return Identity()
+def identify(path: str, *, raw: bool = False) -> Identity:
+    """Return the identity of what is at `path` now. Raises `OSError`.
+
+    A file system on a `raw` disk belongs to the disk's users, and does not identify it.
+    """
+    if not (medium := medium_of(path)) or raw:
+        return Identity(medium)
     with reading(path) as disk:
         found = content.superblock(disk)
     return Identity(medium, found.seed or found.uuid, found.sequence) if found else Identity(medium)

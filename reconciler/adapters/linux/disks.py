@@ -12,6 +12,7 @@ from typing import Any
 from reconciler import children
 from reconciler.adapters.linux.atomic_file import json_files, read_json, write_json
 from reconciler.adapters.linux.command import run
+from reconciler.adapters.linux.raw_devices import LinuxRawDevices
 from reconciler.cluster_identity import cluster_identity
 from reconciler.mirror.header import Header
 from reconciler.ports.disks import Claim, DiskView, IdleMirror
@@ -34,6 +35,7 @@ class LinuxDisks:
     def __init__(self, run_directory: Path, ca: Path | None = None) -> None:
         self._directory, self._ca = run_directory / "disks", ca
         self._paths: dict[str, tuple[int, int]] = {}
+        self.raw = LinuxRawDevices(run_directory)
 
     def claims(self) -> Mapping[str, Claim]:
         found = {}
@@ -70,6 +72,7 @@ class LinuxDisks:
             said["paths"],
             said["mounts"],
             tuple(said["foreign"]),
+            tuple(said["content"]),
         )
 
     async def idle_mirror(self, disk: str) -> IdleMirror:

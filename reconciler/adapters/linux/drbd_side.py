@@ -172,7 +172,7 @@ class DrbdSide:
         found = await self.state()
         if found is not None and found.serves:
             return
-        wanted = json.loads(json.dumps(asdict(plan)))
+        wanted = json.loads(json.dumps(_noted(plan)))
         if found is not None and self.notes().get("isolated"):
             return  # connecting would change the snapshot
         if found is not None and found.disk != "Diskless" and self.notes().get("plan") == wanted:
@@ -187,7 +187,7 @@ class DrbdSide:
         version = await self._version()
         if (found := await self.state()) is not None:
             await self.down(found)
-        self.note(plan=asdict(plan), epoch=0, refusal="")
+        self.note(plan=_noted(plan), epoch=0, refusal="")
         self.note_begun(generation)
         await self._up(plan, key, version, generation)
 
@@ -429,3 +429,8 @@ def _read(parse: Callable[[], _T]) -> _T:
         return parse()
     except Unreadable as error:
         raise HostError(str(error)) from None
+
+
+def _noted(plan: MirrorPlan) -> dict[str, Any]:
+    """Return the fields of a plan that DRBD depends on. A change of them reconnects a secondary."""
+    return {name: value for name, value in asdict(plan).items() if name != "raw"}

@@ -12,6 +12,7 @@ from reconciler.adapters.peers.configuration import (
     KillEntry,
     kill_address,
     kill_cgroup,
+    kill_link,
     kill_process,
 )
 from reconciler.pulse.family import start_of
@@ -21,7 +22,7 @@ from reconciler.runner import record as records
 async def kill_list(
     host: LinuxHost, terms_of: Callable[[str], Mapping[str, Any]]
 ) -> list[KillEntry]:
-    """Return the kill list: an entry for each workload, started unit and floating address.
+    """Return the kill list: an entry for each workload, started unit, address and raw device.
 
     `terms_of` returns the settings of a resource that are added to its entries. They are its
     `group`, its `policy` for a loss of the store, and whether it may be frozen (`freeze`).
@@ -55,6 +56,8 @@ async def kill_list(
         if held.owner is not None:
             address = kill_address(f"{held.address}/{held.prefix}", held.interface)
             entries.append({**address, **terms_of(held.owner)})
+    for resource, devices in host.disks.raw.all().items():
+        entries += [{**kill_link(d.path), **terms_of(resource), "freeze": False} for d in devices]
     return entries
 
 

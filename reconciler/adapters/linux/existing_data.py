@@ -3,6 +3,7 @@
 import asyncio
 import os
 from contextlib import suppress
+from dataclasses import replace
 from itertools import islice
 
 from reconciler.adapters.linux import mirror_bindings, mount_table
@@ -25,11 +26,12 @@ class DataInspector:
     async def __call__(self, resource: Resource) -> ExistingData | None:
         """Return the existing data that the resource would hide or overwrite on this server.
 
-        Return None if the resource mounts nothing, or if the disk answers too slowly.
+        Return None if the resource neither mounts nor mirrors, or if the disk answers too slowly.
         """
         self._pending = {name: one for name, one in self._pending.items() if not one.done()}
         name, uses = resource.metadata.name, resource.spec.uses()
-        if name in self._pending or not any(use.is_mount_point for use in uses):
+        has_data = resource.spec.mirror() is not None or any(use.is_mount_point for use in uses)
+        if name in self._pending or not has_data:
             return None
         loop = asyncio.get_running_loop()
         future = self._pending[name] = loop.run_in_executor(None, inspect, resource, self._server)
@@ -46,6 +48,9 @@ def inspect(resource: Resource, server: str) -> ExistingData:
         return ExistingData(hidden=hidden)
     metadata = getattr(resource.spec, "metadata_file", None) or f"{STATE_DIRECTORY}/{name}.mirror"
     plan = MirrorPlan(name, server, "", data, metadata, mirror.size, mirror.port, (), ())
+    plan = replace(
+        plan, raw=any(one.name in resource.spec.raw_volumes() for one in mirror.volumes[:1])
+    )
     try:
         if not mirror.file:
             os.stat(data)  # noqa: PTH116 - a missing device is unknown, but a missing file is blank

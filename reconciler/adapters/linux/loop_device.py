@@ -1,10 +1,12 @@
 """Manages loop devices with direct I/O, using ioctl calls.
 
-Each device detaches itself when its last user closes it.
+Each device detaches itself when its last user closes it, unless `keep` was called.
 """
 
+import asyncio
 import fcntl
 import os
+import stat
 import struct
 from contextlib import suppress
 from pathlib import Path
@@ -14,12 +16,14 @@ _AUTOCLEAR, _DIRECT_IO = 4, 16
 # struct loop_config: fd, block size, then struct loop_info64 (flags, file name), then reserved
 _CONFIG = struct.Struct("<IIQQQQQIIII64s64s32sQQ64x")
 _SET_CAPACITY, _BLKGETSIZE64 = 0x4C07, 0x80081272
+_SET_STATUS64, _BLKSSZGET = 0x4C04, 0x1268
+_STATUS = struct.Struct("<24xQQ12xI176x")  # struct loop_info64: offset, size limit, flags
 _MAJOR = 7
 _TRIES = 20
 _LARGEST_KIB = 1024
 _SECTOR = 512
-"""The sector size of every device, whatever its file is on and whichever kernel runs. A file system
-with smaller sectors than its device cannot be mounted."""
+"""The sector size of every device on a file, whatever the file is on and whichever kernel runs. A
+file system with smaller sectors than its device cannot be mounted."""
 
 
 def attach(file: str, *, alone: bool = False, offset: int = 0, size: int = 0) -> tuple[str, int]:
@@ -36,6 +40,7 @@ def attach(file: str, *, alone: bool = False, offset: int = 0, size: int = 0) ->
             # The lock belongs to the open file, which the device keeps open after this descriptor
             # is closed.
             fcntl.flock(backing, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        sector = _sector_of(backing)
         control = os.open("/dev/loop-control", os.O_RDWR | os.O_CLOEXEC)
         try:
             for _ in range(_TRIES):
@@ -45,7 +50,7 @@ def attach(file: str, *, alone: bool = False, offset: int = 0, size: int = 0) ->
                 flags = _AUTOCLEAR | _DIRECT_IO
                 name = file.encode()[-63:]
                 config = _CONFIG.pack(
-                    backing, _SECTOR, 0, 0, 0, offset, size, 0, 0, 0, flags, name, b"", b"", 0, 0
+                    backing, sector, 0, 0, 0, offset, size, 0, 0, 0, flags, name, b"", b"", 0, 0
                 )
                 try:
                     fcntl.ioctl(opened, _CONFIGURE, config)
@@ -61,6 +66,27 @@ def attach(file: str, *, alone: bool = False, offset: int = 0, size: int = 0) ->
     finally:
         os.close(backing)
     raise OSError(16, "no loop device is free", file)
+
+
+def _sector_of(backing: int) -> int:
+    """Return the sector size for a loop device. Direct I/O to a device needs that device's size."""
+    if not stat.S_ISBLK(os.fstat(backing).st_mode):
+        return _SECTOR
+    return int(struct.unpack("i", fcntl.ioctl(backing, _BLKSSZGET, bytes(4)))[0])
+
+
+def keep(opened: int, offset: int, size: int) -> None:
+    """Let a new device stay without users. The arguments are those of `attach`, and its result."""
+    fcntl.ioctl(opened, _SET_STATUS64, _STATUS.pack(offset, size, _DIRECT_IO))
+
+
+def close_late(attaching: "asyncio.Future[tuple[str, int]]") -> None:
+    """Close a loop device that was attached after its caller stopped waiting.
+
+    Otherwise the device would keep its file locked forever.
+    """
+    if not attaching.cancelled() and attaching.exception() is None:
+        os.close(attaching.result()[1])
 
 
 def is_held(file: str) -> bool:

@@ -14,7 +14,7 @@ import secrets
 import time
 from collections.abc import Container
 from contextlib import closing, suppress
-from dataclasses import asdict, dataclass, fields, replace
+from dataclasses import asdict, dataclass, field, fields, replace
 from itertools import chain, count
 from pathlib import Path
 from urllib.parse import quote
@@ -42,6 +42,8 @@ class Binding:
     used the disk. `generation` is the data's generation at the time when `identity` was read, or ""
     during a resync. `retired` means that the disk has since been given other metadata.
 
+    `raw` is as in `MirrorPlan`.
+
     The last two fields are for DRBD, whose metadata cannot store them. `held` is a generation ID
     for existing data that DRBD must not see yet. `discard` is an operator's consent to overwrite
     that data.
@@ -53,8 +55,14 @@ class Binding:
     identity: Identity
     generation: str = ""
     retired: bool = False
+    raw: bool = field(default=False, kw_only=True)
     held: str = ""
     discard: bool = False
+
+    def following(self, plan: MirrorPlan) -> "Binding":
+        """Return this binding as it applies to a disk with or without a file system."""
+        identity = Identity(self.identity.medium) if plan.raw else self.identity
+        return replace(self, raw=plan.raw, identity=identity)
 
     @property
     def seal(self) -> Path:
@@ -69,8 +77,8 @@ class Binding:
 
 def find(plan: MirrorPlan) -> Binding | None:
     """Return the binding that links the plan's disk to its metadata, or None. Changes nothing."""
-    identity = identify(plan.data)
-    for binding in _all(plan):
+    identity = identify(plan.data, raw=plan.raw)
+    for binding in (one.following(plan) for one in _all(plan)):
         if not binding.retired and is_used(binding) and _describes(binding, plan, identity):
             return binding
     # Versions up to 0.2.0 wrote no bindings. A blank disk has no lineage worth keeping.
@@ -82,8 +90,8 @@ def find(plan: MirrorPlan) -> Binding | None:
 
 def bind(plan: MirrorPlan) -> Binding:
     """Find or create the binding of the plan's disk to its metadata. The disk must be idle."""
-    identity = identify(plan.data)
-    binding = replace(find(plan) or _new(plan), name=plan.name, data=plan.data)
+    identity = identify(plan.data, raw=plan.raw)
+    binding = replace(find(plan) or _new(plan), name=plan.name, data=plan.data, raw=plan.raw)
     is_absent = bool(binding.identity.medium) and not identity.medium
     if is_absent and binding.held:  # the data was removed; if it returns, it is held again
         binding = replace(binding, held="", identity=identity)
@@ -125,7 +133,7 @@ def refresh(binding: Binding, *, copied: bool = False) -> Binding | None:
     Return None if the disk was replaced. `copied` means that the engine itself may have overwritten
     the data since the last call.
     """
-    identity, earlier = identify(binding.data), binding.identity
+    identity, earlier = identify(binding.data, raw=binding.raw), binding.identity
     if earlier.medium and not identity.continues(Identity(earlier.medium) if copied else earlier):
         return None
     new = replace(binding, identity=identity)
@@ -211,7 +219,7 @@ def _describes(binding: Binding, plan: MirrorPlan, identity: Identity) -> bool:
 
 
 def _new(plan: MirrorPlan) -> Binding:
-    identity = identify(plan.data)
+    identity = identify(plan.data, raw=plan.raw)
     refuse_unfit(plan)
     if not is_made(plan.metadata) and _is_written(plan.metadata):
         raise HostError(
@@ -264,7 +272,8 @@ def _all(plan: MirrorPlan) -> list[Binding]:
 def _load(file: Path) -> Binding | None:
     stored = read_json(file) or {}
     try:
-        known = {field.name: stored[field.name] for field in fields(Binding)}
+        stored = {"raw": False, **stored}
+        known = {one.name: stored[one.name] for one in fields(Binding)}
         binding = Binding(**{**known, "identity": Identity(**known["identity"])})
     except (KeyError, TypeError):
         return None

@@ -85,7 +85,7 @@ class LinuxMirrors:
         directory = self._root / plan.name
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         fields = asdict(plan)
-        fields.pop("engine")
+        del fields["engine"], fields["raw"]
         encrypt = fields.pop("encrypt")
         if encrypt and self._pki is None:
             raise HostError("there are no certificates to encrypt the mirror's connection with")

@@ -29,6 +29,7 @@ from reconciler.ports.probes import Probes, ProbeUnavailable, Sample
 from reconciler.ports.resource_agents import ROOT, AgentCall, Heard
 from reconciler.secret_source import SecretSource, SecretUnavailable
 from specs.errors import nearest
+from specs.instances import plain_name
 from specs.program import DEFAULT_PATH
 
 TEMPORARY = Path("/run/resource-agents")
@@ -164,9 +165,9 @@ class LinuxResourceAgents:
             keep_after_exit=True,
             log_limit_bytes=LOG_BYTES,
             secrets=secrets,
-            end=(str(path), "stop"),
+            end=() if call.supervisor else (str(path), "stop"),
         )
-        await self._runners.start(call.resource, workload, permit)
+        await self._runners.start(call.supervisor or call.resource, workload, permit)
         if call.agent not in self._copied:
             self._copied.add(call.agent)
             async with self._copying:
@@ -186,7 +187,7 @@ class LinuxResourceAgents:
         now = time.monotonic()
         self._looks = {key: seen for key, seen in self._looks.items() if now < seen[0]}
         parameters = sorted(call.parameters.items(), key=lambda item: item[0])
-        key = repr((call.agent, parameters))
+        key = repr((call.agent, parameters, sorted(call.more.items())))
         if key not in self._looks:
             until = now + PARAMETERS_VALID_S
             self._looks[key] = (until, asyncio.ensure_future(self._looked(call)))
@@ -242,7 +243,7 @@ class LinuxResourceAgents:
             "OCF_RA_VERSION_MINOR": "1",
             "OCF_RESOURCE_PROVIDER": provider,
             "OCF_RESOURCE_TYPE": name,
-            "OCF_RESOURCE_INSTANCE": call.resource,
+            "OCF_RESOURCE_INSTANCE": plain_name(call.resource),
             "OCF_EXIT_REASON_PREFIX": "ocf-exit-reason:",
             "OCF_RESKEY_crm_feature_set": FEATURE_SET,
             "OCF_RESKEY_CRM_meta_name": call.action,

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from reconciler.decide.records.storage_facts import Device, FreeSpace, StorageFacts
+from reconciler.decide.records.storage_facts import PARTITIONED, Device, FreeSpace, StorageFacts
 
 MAX_DEVICES = 256
 MAX_NAMES = 16
@@ -74,7 +74,7 @@ def _use(
     if holders:
         return f"part of /dev/{holders[0]}"
     if any((block / child / "partition").exists() for child in _entries(block)):
-        return "divided into partitions"
+        return PARTITIONED
     ids = {f"UUID={udev.get('ID_FS_UUID')}", f"LABEL={udev.get('ID_FS_LABEL')}"}
     ids |= {f"PARTUUID={udev.get('ID_PART_ENTRY_UUID')}", *names}
     found = next((where for source, where in fstab if source in ids), None)

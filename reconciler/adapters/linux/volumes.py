@@ -71,7 +71,7 @@ class LinuxVolumes:
             try:
                 self._held[file] = await asyncio.shield(attaching)
             except asyncio.CancelledError:
-                attaching.add_done_callback(_close_late)
+                attaching.add_done_callback(loop_device.close_late)
                 raise
         except BlockingIOError as error:
             raise HostError(f"{file} is still in use through another loop device") from error
@@ -267,15 +267,6 @@ class LinuxVolumes:
 def _elsewhere(directory: str) -> str | None:
     real = os.path.realpath(directory)
     return real if real != os.path.normpath(directory) else None
-
-
-def _close_late(attaching: "asyncio.Future[tuple[str, int]]") -> None:
-    """Close a loop device that was attached after its caller stopped waiting.
-
-    Otherwise the device would keep its file locked forever.
-    """
-    if not attaching.cancelled() and attaching.exception() is None:
-        os.close(attaching.result()[1])
 
 
 async def _until_left(directory: str) -> list[int]:

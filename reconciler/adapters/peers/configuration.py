@@ -120,6 +120,14 @@ def kill_address(address: str, interface: str, policy: str = "keep") -> KillEntr
     return {"kind": "address", "address": address, "interface": interface, "policy": policy}
 
 
+def kill_link(path: str, policy: str = "keep") -> KillEntry:
+    """Return a kill list entry that removes the symbolic link `path`.
+
+    It has the form of an empty cgroup, because an older daemon refuses a list with a new kind.
+    """
+    return {"kind": "cgroup", "path": "", "link": path, "policy": policy}
+
+
 def _path(path: AnyPath) -> dict[str, Any]:
     if isinstance(path, SerialSettings):
         return {"kind": "serial", **asdict(path)}

@@ -66,6 +66,7 @@ from reconciler.decide.servers.spare_vote import (
 )
 from reconciler.decide.servers.store_life import in_doubt
 from reconciler.decide.snapshot import Snapshot, StoreMember
+from specs.instances import is_instance
 from specs.scalars import parse_duration
 
 POWER_OFF_S = 5.0
@@ -124,7 +125,7 @@ def _may_run(snapshot: Snapshot, server: str) -> bool:
         return True
     for name, stored in owned_by(snapshot).get(server, {}).items():
         own = stored.record
-        if proven_off(snapshot, server, own.boot_id):
+        if proven_off(snapshot, server, own.boot_id) or is_instance(name):
             continue
         release = snapshot.releases.get(name)
         if release is None or release.record.epoch != own.epoch:

@@ -16,9 +16,12 @@ from reconciler.decide.ownership.placement import Placing, candidates, choose
 from reconciler.decide.ownership.retry import recent_failures
 from reconciler.decide.records import MonitorState, MonitorStatus, Phase
 from reconciler.decide.records.maintenance import Pause, pause_words
+from reconciler.decide.roles.instances import needed_by
+from reconciler.decide.servers.drain import own_groups_on
 from reconciler.decide.servers.pause import pause_of, pause_of_group
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import is_recent
+from specs.instances import is_instance, plain_name
 from specs.monitor import MonitorSpec
 
 NO_DESTINATION = "no other server can run the group"
@@ -144,7 +147,7 @@ def groups_of(snapshot: Snapshot, spec: MonitorSpec) -> tuple[str, ...]:
     kind, slash, name = spec.target.partition("/")
     mine = [g for g, s in sorted(snapshot.ownerships.items()) if s.record.owner == snapshot.me]
     if not slash:
-        return tuple(mine)
+        return tuple(name for name in mine if not is_instance(name))
     if kind == "resource":
         resource = snapshot.specs.resources.get(name)
         name = resource.spec.group if resource else ""
@@ -199,7 +202,7 @@ def _busy(snapshot: Snapshot, group: str) -> str:
     The reason is either a running operation, or that this server could not restart what the
     recovery stops.
     """
-    targets = {f"group/{group}", f"server/{snapshot.me}"}
+    targets = {f"group/{plain_name(group)}", f"server/{snapshot.me}"}
     targets |= {f"resource/{name}" for name in snapshot.specs.resources_of(group)}
     for stored in open_operations(snapshot):
         if stored.record.target in targets:
@@ -228,6 +231,10 @@ def _stays(snapshot: Snapshot, group: str) -> str:
     spec = snapshot.specs.groups[group].spec if group in snapshot.specs.groups else None
     if spec is None:
         return f"group {group} is not in the specs"
+    if is_instance(group):  # it fails, and the groups that need it move
+        main, here = plain_name(group), own_groups_on(snapshot, snapshot.me)
+        needing = (name for name in here if main in needed_by(snapshot, name))
+        return next(filter(None, (_stays(snapshot, name) for name in needing)), "")
     if spec.failover.needs_person:
         return f"failover of group {group} is manual"
     verdict = snapshot.verdicts.get(group)

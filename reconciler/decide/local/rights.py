@@ -41,7 +41,8 @@ from reconciler.decide.servers.membership import (
 from reconciler.decide.servers.pause import pause_of_group, pause_on
 from reconciler.decide.servers.promises import broken_promise
 from reconciler.decide.servers.store_life import FORKED, RESTORED, doubt, first_epoch, is_replaced
-from reconciler.decide.snapshot import LocalGroup, Snapshot
+from reconciler.decide.snapshot import LocalGroup, Snapshot, Specs
+from specs.instances import is_instance, plain_name
 
 RESETS_AN_HOUR = 1
 """The maximum number of server resets per hour for one group that cannot be stopped."""
@@ -86,6 +87,15 @@ def is_overdue(snapshot: Snapshot) -> bool:
     return snapshot.now - snapshot.proof_at > snapshot.specs.timing.dead_man
 
 
+def frozen_with(specs: Specs | None, group: str) -> tuple[str, ...]:
+    """Return the groups under whose names the heartbeat daemon may freeze this one's processes.
+
+    An instance that is promoted, or about to be, is listed under the group that it is primary of.
+    """
+    cloned = specs.cloned.get(plain_name(group)) if specs and is_instance(group) else None
+    return (group, plain_name(group)) if cloned and cloned.one_primary else (group,)
+
+
 def may_activate(snapshot: Snapshot, group: str, epoch: int) -> str | None:
     """Explain why this server must not start the group at this epoch; None if it may."""
     if not session_proven(snapshot):
@@ -100,7 +110,7 @@ def may_activate(snapshot: Snapshot, group: str, epoch: int) -> str | None:
         return "the heartbeat daemon is not running"
     if snapshot.peers.condemned:
         return "this server was fenced by a poison pill"
-    if group in snapshot.peers.frozen:
+    if snapshot.peers.frozen.intersection(frozen_with(snapshot.specs, group)):
         return "the group is frozen until the store confirms that this server still owns it"
     mine = snapshot.sessions.get(snapshot.me)
     if mine is not None and mine.record.watchdog_s and not snapshot.peers.watchdog_s:
@@ -189,6 +199,8 @@ def why_no_reset(snapshot: Snapshot, group: str, local: LocalGroup) -> str:
     Return "" if the server must be reset. Skipping the reset is safe only while the store shows
     this server as the group's owner, because no other server starts the group then.
     """
+    if is_instance(group):  # a primary that cannot be stopped also blocks its own group
+        return "no other server waits for an instance"
     if not _is_owner(snapshot, group):
         return ""
     if (pause := pause_on(snapshot, snapshot.me)) is not None:
@@ -264,7 +276,7 @@ def _want_owned(
     """
     proven = None if record.proven is None else frozenset(record.proven.values())
     want = _do_owned(snapshot, group, record, local)
-    cleared = _cleared(snapshot).get(f"group/{group}", "")
+    cleared = _cleared(snapshot).get(f"group/{plain_name(group)}", "")
     return replace(want, proven=proven, partial=record.partial, cleared=cleared)
 
 

@@ -11,6 +11,7 @@ from reconciler.decide.ownership.departures import drain_targets, followers_on
 from reconciler.decide.ownership.readiness import lacking
 from reconciler.decide.ownership.relations import online_on
 from reconciler.decide.records import MonitorState, Wanted
+from reconciler.decide.roles.instances import why_no_restart
 from reconciler.decide.servers.drain import groups_on, is_leaving
 from reconciler.decide.servers.going_down import about_to_be_fenced
 from reconciler.decide.servers.membership import Standing, slot_open, standing
@@ -65,6 +66,8 @@ def about_groups(snapshot: Snapshot, groups: Iterable[str]) -> Iterator[str]:
         server = online_on(snapshot, group)
         if server is None or snapshot.ownerships[group].record.releasing:
             yield f"group {group} is not online"
+        elif group in snapshot.specs.cloned and (why := why_no_restart(snapshot, group)):
+            yield why
         elif retries := snapshot.group_status[server, group].retries:
             yield f"resource {retries[0].resource} cannot start: {retries[0].reason}"
 

@@ -14,7 +14,7 @@ from reconciler.decide.records.maintenance import (
     ProcedureState,
     ProcedureStep,
 )
-from reconciler.decide.servers.drain import cordon_of, groups_on
+from reconciler.decide.servers.drain import cordon_of, own_groups_on
 from reconciler.decide.servers.membership import session_of
 from reconciler.decide.servers.store_life import generation
 from reconciler.decide.snapshot import Snapshot, Stored
@@ -129,7 +129,7 @@ class Progress:
             requester=Requester.PERSON,
             why=procedure.why or procedure.kind.value,
             since_wall=self.snapshot.wall,
-            groups=tuple(groups_on(self.snapshot, server)),
+            groups=own_groups_on(self.snapshot, server),
             procedure=procedure.id,
         )
         if ending:

@@ -22,6 +22,7 @@ from reconciler.decide.servers.proofs import is_accepted, proof_of_stop
 from reconciler.decide.snapshot import Snapshot, Specs
 from specs.document import Metadata
 from specs.group import FailoverSpec, Group
+from specs.instances import is_instance, plain_name
 from specs.resource import STANDBY_SUFFIX, Resource
 
 TRIES_WINDOW_S = 60.0
@@ -156,7 +157,9 @@ def misplaced(snapshot: Snapshot, group: str, owner: str) -> str | None:
 
 
 def followed(snapshot: Snapshot, group: str) -> str:
-    """Return the main group of a hybrid disk's standby group; "" for any other group."""
+    """Return the group from which this one was derived; "" for a user's group."""
+    if is_instance(group):
+        return plain_name(group)
     pairing = snapshot.specs.pairings.get(group)
     return pairing.partner if pairing is not None and pairing.follows else ""
 

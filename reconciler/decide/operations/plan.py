@@ -23,6 +23,7 @@ from reconciler.decide.operations.steps import (
     running,
     waiting_for,
 )
+from reconciler.decide.ownership.instance_needs import missing_partner
 from reconciler.decide.ownership.placement import Placing, candidates
 from reconciler.decide.ownership.readiness import lacking
 from reconciler.decide.ownership.relations import Places, left_behind, places_of
@@ -39,6 +40,7 @@ from reconciler.decide.records import (
     Wanted,
 )
 from reconciler.decide.records.maintenance import CLUSTER
+from reconciler.decide.roles.instances import is_granted, needed_by
 from reconciler.decide.servers.agent_hold import hold_step
 from reconciler.decide.servers.drain import drain_result, in_procedure, plan_cordon, plan_undrain
 from reconciler.decide.servers.membership import unreadable
@@ -212,8 +214,13 @@ def _refusal(
         return None
     if (ended := _needless_result(snapshot, operation, name, record)) is not None:
         return ended
+    if (other := missing_partner(snapshot, name)) is not None:
+        text = f"group {name} runs only while group {other} is online"
+        return False, Advice(text, f"clusterctl start group/{other}")
     places = places_of(snapshot)
-    found = candidates(snapshot, name, Placing(places=places, previous=owner, by_operator=True))
+    is_start = operation.kind is OperationKind.START
+    placing = Placing(places=places, previous=owner, by_operator=True, instances=not is_start)
+    found = candidates(snapshot, name, placing)
     if operation.kind is OperationKind.MOVE:
         found = tuple(_taking_along(snapshot, name, c, places) for c in found)
     left = None if operation.kind is OperationKind.START else owner
@@ -289,11 +296,14 @@ def _group_progress(
     if record is None:
         return None
     if record.operation != operation.id:
+        if (blocked := _blocked_start(snapshot, stored, name)) is not None:
+            return finish(snapshot, keys, stored, False, blocked)
         # Another operation came first: its id is older, because its clock is behind.
         ended = None if record.releasing else _needless_result(snapshot, operation, name, record)
         return finish(snapshot, keys, stored, *ended) if ended is not None else None
     if operation.kind is OperationKind.STOP:
-        if record.owner is None:
+        servers = snapshot.specs.servers_of(name) if name in snapshot.specs.cloned else ()
+        if record.owner is None and not any(is_granted(snapshot, name, s) for s in servers):
             return finish(snapshot, keys, stored, True, f"group {name} is stopped")
         return None
     if record.owner is None:
@@ -311,12 +321,29 @@ def _group_progress(
     return None
 
 
+def _blocked_start(snapshot: Snapshot, stored: Stored[Operation], name: str) -> Advice | None:
+    """Explain why a start has failed, because no instance has become healthy or promotable."""
+    verdict = snapshot.verdicts.get(name)
+    if stored.record.kind is not OperationKind.START or not needed_by(snapshot, name):
+        return None
+    if verdict is None or verdict.record.phase is not Phase.BLOCKED or runs(snapshot, name):
+        return None
+    return Advice("; ".join(verdict.record.reasons), f"clusterctl why group/{name}")
+
+
 def _resource_step(
     snapshot: Snapshot, keys: Keys, stored: Stored[Operation], name: str
 ) -> Write | None:
     operation = stored.record
     resource = snapshot.specs.resources.get(name)
     if resource is None:
+        for group, cloned in snapshot.specs.cloned.items():
+            if name in cloned.resources:
+                text = (
+                    f"resource {name} runs on every server, so it starts and stops with its group"
+                )
+                advice = Advice(text, f"clusterctl {operation.kind.value} group/{group}")
+                return finish(snapshot, keys, stored, False, advice)
         return finish(snapshot, keys, stored, False, f"there is no resource {name}")
     group = resource.spec.group
     if unreadable(snapshot, keys.group(group)) is not None:

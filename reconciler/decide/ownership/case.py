@@ -24,9 +24,8 @@ from reconciler.decide.records import (
     Proof,
     Verdict,
 )
-from reconciler.decide.servers.membership import (
-    unreadable,
-)
+from reconciler.decide.roles.instances import eligibility_keys, has_one_primary, score
+from reconciler.decide.servers.membership import session_of, unreadable
 from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import is_recent
@@ -114,6 +113,8 @@ def _last_failure(snapshot: Snapshot, record: Ownership) -> Failure | None:
     given_up = release.record if release and release.record.epoch == record.epoch else None
     ran_s = max(0.0, snapshot.wall - record.since_wall)
     if given_up is not None and given_up.cause_code is CauseCode.FAILED:
+        if _lost_an_election(snapshot, record):
+            return None
         return Failure(
             server=given_up.server,
             epoch=record.epoch,
@@ -144,6 +145,19 @@ def _last_failure(snapshot: Snapshot, record: Ownership) -> Failure | None:
     )
 
 
+def _lost_an_election(snapshot: Snapshot, record: Ownership) -> bool:
+    """Return whether the resource agent refused a promotion, and has named a better server."""
+    group, owner = record.group, record.owner or ""
+    status = snapshot.group_status.get((owner, group))
+    if not has_one_primary(snapshot, group) or status is None or status.epoch != record.epoch:
+        return False
+    scores = {name: score(snapshot, group, name) for name in snapshot.specs.servers_of(group)}
+    own = scores.pop(owner, None)
+    live = (points for name, points in scores.items() if session_of(snapshot, name) is not None)
+    best = max((points for points in live if points is not None), default=-1.0)
+    return not status.proven and own is not None and best > max(own, 0.0)
+
+
 def _was_starting(status: GroupStatus | None, epoch: int, *, restarted: bool) -> bool | None:
     """Return whether the group was still starting when its owner was lost; None if unknown."""
     if status is None or status.epoch != epoch:
@@ -162,6 +176,7 @@ def ownership_write(
         session = snapshot.sessions.get(record.owner)
         depends.append((keys.session(record.owner), session.mod_revision if session else 0))
         depends.extend(partner_depends(snapshot, keys, name))
+        depends.extend(eligibility_keys(snapshot, keys, name, record.owner))
         for rival in (*rivals(snapshot, name), *snapshot.specs.relations.bound_to(name)):
             there = snapshot.ownerships.get(rival)
             depends.append((keys.group(rival), there.mod_revision if there else 0))

@@ -19,6 +19,11 @@ from reconciler.decide.ownership.case import (
 )
 from reconciler.decide.ownership.departures import about_to_stop, ahead_of_leader
 from reconciler.decide.ownership.drained_copy import drained_copy
+from reconciler.decide.ownership.instance_needs import (
+    missing_partner,
+    partner_epochs,
+    wait_for_instances,
+)
 from reconciler.decide.ownership.placement import availability, candidates, choose
 from reconciler.decide.ownership.question import ask
 from reconciler.decide.ownership.relations import ruled_out
@@ -38,6 +43,7 @@ from reconciler.decide.records import (
     Verdict,
     Wanted,
 )
+from reconciler.decide.roles.instances import needed_by, why_group_is_stopped
 from reconciler.decide.servers.expiry import granted_terms
 from reconciler.decide.servers.membership import (
     session_of,
@@ -193,6 +199,8 @@ def grant(
     found, chosen = choice.found, choice.chosen
     if (left := _left_to_operator(case, record, proof, cause, choice)) is not None:
         return left
+    if (needs := _wait_for_needs(case, record, cause, found)) is not None:
+        return needs
     session = session_of(snapshot, chosen.server) if chosen else None
     if chosen is None or session is None:
         return _no_server(case, cause, found)
@@ -223,6 +231,7 @@ def grant(
         proven=proven_resources(snapshot, record),
         partial=choice.partial,
         withheld=withheld,
+        started_after=partner_epochs(snapshot, case.name),
     )
     reason = Reason.of(
         "group_granted",
@@ -237,6 +246,28 @@ def grant(
     verdict = verdict_of(case, Phase.STARTING, (), found) if case.failures else None
     write = ownership_write(snapshot, case.keys, case.name, new, reason)
     return GroupPlan(ownership=write, verdict=verdict)
+
+
+def _wait_for_needs(
+    case: GroupCase, record: Ownership, cause: Cause, found: tuple[Candidate, ...]
+) -> GroupPlan | None:
+    """Return a plan that waits for the group's instances, or for a group that it stops with."""
+    snapshot, group = case.snapshot, case.name
+    if (other := missing_partner(snapshot, group)) is not None:
+        reasons = cause.text, f"the group runs only while group {other} is online"
+        look = f"clusterctl why group/{other}"
+        return GroupPlan(verdict=verdict_of(case, Phase.OFFLINE, reasons, found, look))
+    if not needed_by(snapshot, group):
+        return None
+    if group in snapshot.specs.cloned and why_group_is_stopped(snapshot, group) is not None:
+        # An operator starts the group. Its instances start once it is recorded as wanted.
+        started = Cause("started by an operator")
+        return GroupPlan(
+            park(replace(case, operation=None), record, started, wanted=Wanted.ONLINE).ownership
+        )
+    session = snapshot.sessions.get(record.owner or "")
+    has_rebooted = session is not None and session.record.boot_id != record.boot_id
+    return wait_for_instances(case, cause, found, is_cold=record.owner is None or has_rebooted)
 
 
 def _is_unplanned(case: GroupCase, record: Ownership, proof: Proof) -> bool:
@@ -310,7 +341,9 @@ def _no_server(case: GroupCase, cause: Cause, found: tuple[Candidate, ...]) -> G
     reasons: tuple[str, ...] = (cause.text, "no server can run the group now")
     if (drained := drained_copy(case.snapshot, case.name)) is not None:
         reasons, command, is_hint = (*reasons, drained.reason), drained.command, False
-    since = 0.0
+    since = case.waits_since_wall if needed_by(case.snapshot, case.name) else 0.0
+    if since:
+        reasons = (*reasons, *(f"{one.server}: {one.reason}" for one in found))
     if others := _kept_off(case):
         since = case.waits_since_wall
         reasons = (*reasons, *others, f"waiting since {clock_time(since)}")

@@ -2,12 +2,13 @@
 
 A server is eligible if the group lists it, it has a session, it is neither suspected nor being
 fenced, and it has all data of the group's mirrored disks. It must also satisfy the rules for
-colocation, anti-affinity and required exclusion. With the choice `stable`, the group must not have
-failed there recently. A running group does not move to a server where it would lose an address.
+colocation, anti-affinity, labels and required exclusion, and have the healthy instances that the
+group needs. With the choice `stable`, the group must not have failed there recently.
+A running group does not move to a server where it would lose an address.
 
-Eligible servers are sorted by these criteria, in order: reachable addresses, readiness, healthy
-monitors, the previous owner's server group, preferences between groups, exclusion, the fewest
-groups (only for `dynamic`), and the position in the group's server list.
+Eligible servers are sorted by these criteria, in order: promotion score, reachable addresses,
+readiness, healthy monitors, the previous owner's server group, preferred groups and labels,
+exclusion, the fewest groups (only for `dynamic`), and the position in the group's server list.
 """
 
 from collections import Counter
@@ -28,7 +29,9 @@ from reconciler.decide.ownership.relations import (
     ruled_out,
 )
 from reconciler.decide.ownership.retry import recent_failures
+from reconciler.decide.ownership.selection import mismatches
 from reconciler.decide.records import Candidate, Failure, MonitorState
+from reconciler.decide.roles.instances import has_one_primary, ruled_out_by_instances, score
 from reconciler.decide.servers.agent_hold import hold_of
 from reconciler.decide.servers.drain import awaits_update, cordon_of, takes_back
 from reconciler.decide.servers.health import illness_of
@@ -36,6 +39,7 @@ from reconciler.decide.servers.membership import Standing, named_in_slot, sessio
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import clock_time
 from specs.group import GroupSpec
+from specs.instances import is_instance
 
 EXCLUSIVE = ("prefer", "require")
 
@@ -57,7 +61,7 @@ class Owners:
 
     @cached_property
     def _load(self) -> Counter[str | None]:
-        return Counter(self.of.values())
+        return Counter(owner for name, owner in self.of.items() if not is_instance(name))
 
     @cached_property
     def _exclusive(self) -> list[str]:
@@ -66,6 +70,8 @@ class Owners:
 
     def note(self, group: str, owner: str | None) -> None:
         """Record the group's planned owner, so that later placements take it into account."""
+        if is_instance(group):
+            return
         self._load[owner] += 1
         self._load[self.of.pop(group, None)] -= 1
         if owner:
@@ -92,7 +98,8 @@ class Placing:
 
     `failover` enables load balancing for the mode `dynamic`. `spotless` rejects servers with a
     faulty monitor. `again` means that the group has failed on all servers. Failures then exclude no
-    server, and the server whose failure is oldest comes first.
+    server, and the server whose failure is oldest comes first. `instances` is False if the
+    group's instances are still to be started.
     """
 
     planned: Owners | None = None
@@ -104,6 +111,7 @@ class Placing:
     failover: bool = False
     spotless: bool = False
     again: bool = False
+    instances: bool = True
 
 
 def server_group_of(snapshot: Snapshot, group: GroupSpec, server: str) -> str | None:
@@ -210,6 +218,9 @@ class _Choice:
         asked, faulty = placing.by_operator, self._sick.get(server)
         obstacle = obstacle or held_back(snapshot, group, server, planned.of, by_operator=asked)
         obstacle = obstacle or ruled_out(snapshot, group, server, self._places)
+        obstacle = obstacle or next(iter(mismatches(snapshot, group, server, "require")), None)
+        if placing.instances:
+            obstacle = obstacle or ruled_out_by_instances(snapshot, group, server)
         obstacle = obstacle or would_lose(snapshot, group, server)
         obstacle = obstacle or _obstacle(snapshot, group, placing, server, planned, faulty)
         if obstacle is None and not asked and self._is_away(server):
@@ -230,10 +241,13 @@ class _Choice:
         load = self._planned.load_beside(group, server) if self._dynamic else 0
         lost = cut_off(snapshot, group, server)
         against = drawbacks(snapshot, group, server, self._places)
+        against += mismatches(snapshot, group, server, "prefer")
+        points = score(snapshot, group, server) if has_one_primary(snapshot, group) else None
         last = max((f.at_wall for f in placing.failures if f.server == server), default=0.0)
         rank = (
             int(obstacle is not None),
             last if placing.again else 0.0,
+            -(points or 0.0),
             int(self._is_cut_off and not restores(snapshot, group, placing.previous, server)),
             len(lost),
             int(
@@ -253,6 +267,7 @@ class _Choice:
         reason = obstacle or "; ".join(
             text
             for text in (
+                f"promotion score {points:g}" if points is not None else "",
                 f"preference {place + 1}",
                 f"runs {load} other group{'' if load == 1 else 's'}" if self._dynamic else "",
                 f"but {why_cut_off(snapshot, server, lost[0])}" if lost else "",
@@ -297,6 +312,8 @@ def faulty_monitors(snapshot: Snapshot, group: str) -> dict[str, str]:
     """Return a message, by server, for each faulty monitor of the group or of the server itself."""
     targets = {f"group/{group}", "all-groups", "server"}
     targets |= {f"resource/{name}" for name in snapshot.specs.resources_of(group)}
+    if (cloned := snapshot.specs.cloned.get(group)) is not None:
+        targets |= {f"resource/{name}" for name in cloned.resources}
     found: dict[str, str] = {}
     faulty = _faulty_by_target(snapshot)
     for server, name in sorted(key for target in targets for key in faulty.get(target, ())):

@@ -24,6 +24,11 @@ from reconciler.decide.ownership.case import (
 from reconciler.decide.ownership.cut_off import escape
 from reconciler.decide.ownership.evacuation import evacuation
 from reconciler.decide.ownership.grant import first_start, park, start_unowned, take_over
+from reconciler.decide.ownership.instance_needs import (
+    starting_on,
+    stopped_partner,
+    unsuitable_owner,
+)
 from reconciler.decide.ownership.migration import target_of
 from reconciler.decide.ownership.placement import candidates, choose, server_group_of
 from reconciler.decide.ownership.relations import incompatible, misplaced_beside
@@ -43,7 +48,8 @@ from reconciler.decide.records import (
     Wanted,
 )
 from reconciler.decide.records.maintenance import CLUSTER, ProcedureKind
-from reconciler.decide.servers.drain import cordon_of, is_leaving
+from reconciler.decide.roles.instances import has_live_owner
+from reconciler.decide.servers.drain import cordon_of, groups_on, is_leaving
 from reconciler.decide.servers.expiry import (
     STOP,
     expires_at,
@@ -64,6 +70,7 @@ from reconciler.decide.servers.pause import (
 )
 from reconciler.decide.servers.proofs import is_accepted, proof_of_stop
 from reconciler.decide.snapshot import Snapshot
+from specs.instances import is_instance, plain_name
 
 FAILBACK_AFTER_S = 10.0
 COUNTDOWN_S = 10.0  # each new verdict is an event
@@ -100,6 +107,8 @@ def plan_deleted(snapshot: Snapshot, keys: Keys, name: str) -> Write | None:
     if record.owner is None and record.cause_code is CauseCode.DELETED:
         return None
     proof = proof_of_stop(snapshot, record)
+    if is_instance(name) and record.owner not in snapshot.specs.servers:
+        proof = proof or Proof.NONE  # nothing waits for the instance of a removed server
     if proof is not None:
         new = record.model_copy(
             update={
@@ -113,10 +122,21 @@ def plan_deleted(snapshot: Snapshot, keys: Keys, name: str) -> Write | None:
             }
         )
         return ownership_write(snapshot, keys, name, new, Reason.of("group_removed", group=name))
-    if record.releasing or pause_of_group(snapshot, name):
+    if record.releasing or pause_of_group(snapshot, name) or _is_still_needed(snapshot, record):
         return None
     new = record.model_copy(update={"releasing": True, "wanted": Wanted.OFFLINE})
     return ownership_write(snapshot, keys, name, new, Reason.of("group_stop_requested", group=name))
+
+
+def _is_still_needed(snapshot: Snapshot, record: Ownership) -> bool:
+    """Return whether a deleted instance waits for its group to leave the server."""
+    group = plain_name(record.group)
+    is_deleted_too = is_instance(record.group) and group not in snapshot.specs.groups
+    if is_deleted_too and has_live_owner(snapshot, group):
+        return True  # replicas receive the primary's last writes
+    is_leaving_too = group in snapshot.specs.cloned or group not in snapshot.specs.groups
+    here = groups_on(snapshot, record.owner or "") if is_instance(record.group) else ()
+    return is_leaving_too and group in here
 
 
 def _stop(case: GroupCase) -> GroupPlan:
@@ -124,7 +144,7 @@ def _stop(case: GroupCase) -> GroupPlan:
     if record.owner is not None and proof_of_stop(case.snapshot, record) is None:
         if record.releasing and record.wanted is Wanted.OFFLINE:
             return _owned(case, record)
-        return _ask_release(case, record, _stop_cause(case), wanted=Wanted.OFFLINE)
+        return ask_release(case, record, _stop_cause(case), wanted=Wanted.OFFLINE)
     return park(case, record, _stop_cause(case), wanted=Wanted.OFFLINE)
 
 
@@ -135,7 +155,7 @@ def _stop_cause(case: GroupCase) -> Cause:
     return Cause("stopped by an operator")
 
 
-def _ask_release(
+def ask_release(
     case: GroupCase, record: Ownership, cause: Cause, *, wanted: Wanted = Wanted.ONLINE
 ) -> GroupPlan:
     new = record.model_copy(
@@ -168,7 +188,7 @@ def _hand_over(
     """
     snapshot, since = case.snapshot, case.waits_since_wall
     if case.operation is not None and case.operation.preempt:
-        return _ask_release(case, record, cause)
+        return ask_release(case, record, cause)
     # An operator's request has waited for the groups that it needs before it was accepted.
     has_waited = case.operation is not None and case.operation.requester is Requester.PERSON
     must = must or is_leaving(snapshot, record.owner or "") or has_waited
@@ -182,7 +202,7 @@ def _hand_over(
         )
     if wait is not None:
         return replace(waiting(case, Phase.ONLINE, cause.text, wait), leaves=True)
-    return _ask_release(case, record, cause)
+    return ask_release(case, record, cause)
 
 
 def _owned(case: GroupCase, record: Ownership) -> GroupPlan:
@@ -193,7 +213,7 @@ def _owned(case: GroupCase, record: Ownership) -> GroupPlan:
     if operation is not None and moving and record.operation != operation.id:
         return _hand_over(case, record, Cause(f"moved by {operation.who or 'an operator'}"))
     where = standing(case.snapshot, owner)
-    if where is Standing.ONLINE and (stuck := _stuck(case, record)):
+    if where is Standing.ONLINE and (stuck := cannot_stop(case, record)):
         return GroupPlan(verdict=stuck)
     if where is Standing.ONLINE and not record.releasing:
         return _owned_by_healthy(case, record)
@@ -252,7 +272,7 @@ def _without_proof(case: GroupCase, record: Ownership) -> GroupPlan | None:
     return plan if isinstance(new, Ownership) and new.owner not in (None, owner) else None
 
 
-def _stuck(case: GroupCase, record: Ownership) -> Verdict | None:
+def cannot_stop(case: GroupCase, record: Ownership) -> Verdict | None:
     """Report that the owner cannot stop the group, so no other server may start it."""
     status = case.snapshot.group_status.get((record.owner or "", case.name))
     if status is None or status.epoch != record.epoch or not status.stuck:
@@ -298,6 +318,9 @@ def _leave(case: GroupCase, record: Ownership) -> GroupPlan:
     targets = [one.server for one in others if one.eligible]
     if not targets and (leader := _leaves_first(case, owner)):
         text = f"{owner} is drained; the group is colocated with group {leader}, which moves first"
+        return GroupPlan(verdict=verdict_of(case, Phase.ONLINE, (text,), others))
+    if not targets and not ends and (starting := starting_on(snapshot, case.name)):
+        text = f"{owner} is drained; the group moves once the instance on {starting[0]} has started"
         return GroupPlan(verdict=verdict_of(case, Phase.ONLINE, (text,), others))
     if not ends and not set(targets) - _taken_by_rivals(case):
         text = Cause.drained("no other server can run the group").text
@@ -416,8 +439,14 @@ def _owned_by_healthy(case: GroupCase, record: Ownership) -> GroupPlan:
         )
         write = ownership_write(snapshot, case.keys, case.name, grown, reason)
         return GroupPlan(ownership=write, verdict=quiet(case))
+    if (stopped := stopped_partner(snapshot, record)) is not None:
+        return ask_release(case, record, stopped)
     if cordon_of(snapshot, owner) is not None:
         return _leave(case, record)
+    if (unsuitable := unsuitable_owner(case, record)) is not None:
+        if isinstance(unsuitable, GroupPlan):
+            return unsuitable
+        return _hand_over(case, record, unsuitable, must=True)
     if (elsewhere := misplaced(snapshot, case.name, owner)) is not None:
         return _hand_over(case, record, Cause(elsewhere))
     if (leader := _awaited_by(case, owner)) is not None:

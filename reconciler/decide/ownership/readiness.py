@@ -7,6 +7,7 @@ but never excludes it: the report may be wrong, and a failed start is better tha
 from reconciler.decide.records.readiness import Lack, LackCode
 from reconciler.decide.servers.membership import session_of
 from reconciler.decide.snapshot import Snapshot
+from specs.instances import instance_name
 
 
 def lacking(snapshot: Snapshot, group: str) -> dict[str, Lack]:
@@ -21,7 +22,7 @@ def lacking(snapshot: Snapshot, group: str) -> dict[str, Lack]:
         said, session = snapshot.readiness.get(server), session_of(snapshot, server)
         if said is None or session is None or session.record.boot_id != said.boot_id:
             continue
-        for resource, lack in said.lacks_of(group):
+        for resource, lack in (*said.lacks_of(group), *said.lacks_of(instance_name(group, server))):
             if resource not in stopped:
                 found.setdefault(server, lack)
         for problem in said.disk_problems:

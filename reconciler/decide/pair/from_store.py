@@ -9,7 +9,7 @@ from reconciler.decide.pair.files import Holder, Orders
 from reconciler.decide.pair.view import Records
 from reconciler.decide.records import FenceOutcome, FenceRecord
 from reconciler.decide.records.pair import Vote
-from reconciler.decide.servers.drain import groups_on, in_procedure, is_leaving
+from reconciler.decide.servers.drain import in_procedure, is_leaving, own_groups_on
 from reconciler.decide.servers.membership import boots_of, proven_off, slot_open, unreadable
 from reconciler.decide.servers.pause import is_spared, pause_of
 from reconciler.decide.servers.spare_vote import must_yield, partner
@@ -58,8 +58,8 @@ def orders_of(snapshot: Snapshot, records: Records) -> Orders:
         power_on=fencing is not None and fencing.after_fence == "on",
         spared=is_spared(snapshot, peer),
         leaving=is_leaving(snapshot, me),
-        groups=len(groups_on(snapshot, me)),
-        peer_groups=len(groups_on(snapshot, peer)),
+        groups=len(own_groups_on(snapshot, me)),
+        peer_groups=len(own_groups_on(snapshot, peer)),
         fence_delay_s=fence_delay_s(snapshot),
     )
 

@@ -73,12 +73,16 @@ class Attributes(Record):
     """The attributes that resource agents have set for a server or for the cluster.
 
     The record is stored at run/attributes/<place>. `kept` attributes survive a reboot. `passing`
-    attributes are valid only during the boot `boot_id`. No cluster decision depends on them.
+    attributes are valid only during the boot `boot_id`. Placement reads them; no proof does.
     """
 
     boot_id: str = ""
     kept: dict[str, str] = Field(default_factory=dict)
     passing: dict[str, str] = Field(default_factory=dict)
+
+    def in_boot(self, boot_id: str) -> dict[str, str]:
+        """Return the attributes that are valid in this boot of their server."""
+        return {**self.kept, **(self.passing if self.boot_id == boot_id else {})}
 
 
 class AgentAnswer(Record):

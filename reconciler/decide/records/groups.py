@@ -55,7 +55,8 @@ class Ownership(CausedRecord):
     stop and release the group (a move or a stop). An epoch is never used twice. `candidates` and
     `decided_by` tell how the owner was chosen. `dead_man_s` and `watchdog_s` are the owner's
     deadlines that the proof `expired` relies on; if they are zero, that proof never applies.
-    `follows` is the group with a hybrid disk that this one was derived from (`mirrors.hybrid`).
+    `follows` is the group that this one was derived from (`mirrors.hybrid`, `roles.derived`).
+    `started_after` has the epochs, at the time of the grant, of the groups that it stops with.
 
     `migrates_to` names the next server while the group is releasing, if it can go there without
     being stopped. `migrated` means that the group arrived by live migration: the owner resumes what
@@ -94,6 +95,7 @@ class Ownership(CausedRecord):
     migrates_to: str = ""
     migrated: bool = False
     asked_wall: float = 0.0
+    started_after: dict[str, int] | None = None
 
 
 class Release(CausedRecord):

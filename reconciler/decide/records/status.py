@@ -21,6 +21,7 @@ class ResourceStatus(Record):
     stop_ms: float | None = None
     restarts: int = 0
     repairs: int = 0
+    role: str | None = None  # an `InstanceRole`, for the instance of a promotable resource
 
 
 class Retry(Record):
@@ -53,7 +54,7 @@ class GroupStatus(Record):
     It is never used as proof that the group has stopped. `proven` maps each resource that came up
     at this epoch to the digest of its spec. `stuck` tells why a resource cannot be stopped; "" if
     none is stuck. `stray_hold` tells why a start waits for an operator to rule out a stray
-    instance.
+    instance. `outdated` means that a derived group runs with an older spec until its turn comes.
     """
 
     group: str
@@ -71,6 +72,7 @@ class GroupStatus(Record):
     stuck: str = ""
     stray_hold: str | None = None
     failover: FailoverReport | None = None
+    outdated: bool | None = None
 
 
 class FencingTest(Record):

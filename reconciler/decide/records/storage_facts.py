@@ -7,6 +7,9 @@ Sizes are in bytes. The data are up to five minutes old, so a device that is mis
 
 from pydantic import BaseModel, ConfigDict
 
+PARTITIONED = "divided into partitions"
+_LAYERS = ("LVM2_member", "linux_raid_member", "crypto_LUKS", "zfs_member")
+
 
 class _Fact(BaseModel):
     model_config = ConfigDict(frozen=True, extra="ignore")
@@ -23,6 +26,11 @@ class Device(_Fact):
     size: int = 0
     use: str = ""
     holds: str = ""
+
+    @property
+    def is_used_by_content(self) -> bool:
+        """Whether `use` follows from what the device stores, which may be idle."""
+        return self.use == PARTITIONED or self.holds in _LAYERS
 
 
 class FreeSpace(_Fact):

@@ -20,6 +20,7 @@ from reconciler.decide.records.operations import Operation
 from reconciler.decide.records.pair import Spare, Vote
 from reconciler.decide.records.preparations import Prepared
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
+from reconciler.decide.records.roles import RoleChange
 from reconciler.decide.records.server_keys import ServerKeys
 from reconciler.decide.records.servers import (
     Answer,
@@ -61,6 +62,7 @@ RUN: Mapping[str, type[Record]] = {
     "inquiries": Inquiry,
     "attributes": Attributes,
     "pair": Vote,
+    "changes": RoleChange,
 }
 """The record class of each area whose keys have the form run/<area>/<name>."""
 

@@ -16,6 +16,7 @@ from reconciler.decide.servers.membership import (
     unreadable,
 )
 from reconciler.decide.snapshot import Snapshot
+from specs.instances import is_instance, plain_name
 
 
 def cordon_of(snapshot: Snapshot, server: str) -> Cordon | None:
@@ -105,6 +106,11 @@ def groups_on(snapshot: Snapshot, server: str) -> list[str]:
     return found
 
 
+def own_groups_on(snapshot: Snapshot, server: str) -> tuple[str, ...]:
+    """Return `groups_on` without the instances that every server has."""
+    return tuple(name for name in groups_on(snapshot, server) if not is_instance(name))
+
+
 def plan_cordon(snapshot: Snapshot, keys: Keys, operation: Operation) -> Write | None:
     """Return the write that marks the server as drained, unless that is already stored."""
     server = operation.target.removeprefix("server/")
@@ -119,7 +125,7 @@ def plan_cordon(snapshot: Snapshot, keys: Keys, operation: Operation) -> Write |
         requester=operation.requester,
         why=operation.why,
         since_wall=snapshot.wall,
-        groups=tuple(groups_on(snapshot, server)),
+        groups=own_groups_on(snapshot, server),
         until_wall=snapshot.wall + operation.for_s if operation.for_s else 0.0,
         move_back=operation.move_back,
     )
@@ -160,7 +166,8 @@ def drain_result(snapshot: Snapshot, server: str) -> tuple[bool, str] | None:
     stuck = [v.record.group for v in verdicts if v is not None and v.record.stranded]
     # A shutdown stops stranded groups, too; their verdicts are left from an earlier drain.
     if stuck and len(stuck) == len(left) and not is_leaving(snapshot, server):
-        text = f"{server} accepts no new groups, but still runs {', '.join(stuck)}"
+        names = ", ".join(dict.fromkeys(map(plain_name, stuck)))
+        text = f"{server} accepts no new groups, but still runs {names}"
         return False, f"{text}: no other server can take over"
     return None
 

@@ -9,6 +9,7 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.records.maintenance import CLUSTER, Pause, pause_name
 from reconciler.decide.servers.drain import groups_on
 from reconciler.decide.snapshot import Snapshot
+from specs.instances import plain_name
 
 
 def pause_of(snapshot: Snapshot, target: str = CLUSTER) -> Pause | None:
@@ -32,7 +33,8 @@ def pause_of_group(snapshot: Snapshot, group: str) -> Pause | None:
 
 
 def _target_of(snapshot: Snapshot, group: str) -> str:
-    """Return the group's name as a maintenance target; a standby group uses its main group's."""
+    """Return the group's name as a maintenance target; a derived group uses its main group's."""
+    group = plain_name(group)
     pairing = snapshot.specs.pairings.get(group)
     return f"group/{pairing.partner if pairing is not None and pairing.follows else group}"
 

@@ -70,6 +70,42 @@ EVENTS: tuple[EventType, ...] = (
         "These resources are restarted in place, because a monitor asked for it.",
         "Read the reason, then `clusterctl describe monitor/NAME`.",
     ),
+    info(
+        "instance_promoted",
+        "group resource duration_ms",
+        "This server's instance is now a primary.",
+    ),
+    info(
+        "instance_demoted",
+        "group resource duration_ms",
+        "This server's instance is no longer a primary.",
+    ),
+    warning(
+        "demotion_failed",
+        "group resource reason",
+        "The resource agent could not demote this server's instance, so the instance is stopped.",
+        "Read the reason. If the instance cannot be stopped either, its server resets itself.",
+    ),
+    error(
+        "unowned_primary_found",
+        "group resource",
+        "This server's instance is a primary although the server does not own the group, so it is "
+        "demoted.",
+        "Check whether it has accepted writes. Use `clusterctl move` to change the primary.",
+    ),
+    warning(
+        "notification_action_failed",
+        "group resource reason",
+        "The resource agent's action `notify` failed. The change of roles continues.",
+        "Read the reason, and check that the instance follows the primary.",
+    ),
+    warning(
+        "instance_not_answering",
+        "group servers",
+        "These servers did not answer during a change of roles. It continues without them, and "
+        "their instances are restarted.",
+        "Run `clusterctl describe server/NAME` for each of them.",
+    ),
     warning(
         "resource_upkeep_failed",
         "resource reason",

@@ -24,6 +24,13 @@ from tests.support.notices.given import until
 __all__ = ["cluster"]
 
 
+def test_logs_of_a_resource_include_its_instances(served: FakeCluster) -> None:
+    log = OutputLog(served.file("n2/runners/web-server@n2/output.log", ""), 1000)
+    log.write(b"ready\n")
+    log.close()
+    assert served.run("logs", "web-server").out.endswith("n2 web-server  ready\n")
+
+
 def test_logs_of_a_group_come_from_all_servers_in_order(served: FakeCluster) -> None:
     names = ("n2/runners/web-server/output.log", "n1/scripts/web-ip.log", "n1/scripts/other.log")
     paths = [served.file(name, "") for name in names]

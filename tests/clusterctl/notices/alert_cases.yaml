@@ -8,6 +8,7 @@ tests:
       - {series: 'clusterctl_group_phase{group="stopped", phase="online"}', values: 0x20}
       - {series: 'clusterctl_group_wanted{group="stopped"}', values: 0x20}
       - {series: 'clusterctl_group_epoch{group="restless"}', values: 1+1x20}
+      - {series: 'clusterctl_instance_healthy{group="db", server="n2"}', values: 0x20}
       - {series: 'clusterctl_server_online{server="dead"}', values: 0x20}
       - {series: 'clusterctl_server_online{server="drained"}', values: 0x20}
       - {series: 'clusterctl_server_drained{server="drained"}', values: 1x20}
@@ -24,6 +25,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="ClusterctlGroupDown", group="down"}', value: 1}
           - {labels: '{alertname="ClusterctlGroupFlapping", group="restless"}', value: 1}
+          - {labels: '{alertname="ClusterctlInstanceDown", group="db", server="n2"}', value: 1}
           - {labels: '{alertname="ClusterctlServerDown", server="dead"}', value: 1}
           - {labels: '{alertname="ClusterctlHeartbeatPathDown", server="n1"}', value: 1}
           - {labels: '{alertname="ClusterctlStoreFilling"}', value: 1}

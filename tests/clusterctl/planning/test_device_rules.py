@@ -200,3 +200,13 @@ spec:
     assert told.run("set", "cluster/demo", advised).code == 0
     code, said = applied(told, server.replace("1s", "3s"))
     assert (code, "watchdog.timeout" in said) == (0, False)
+
+
+def test_a_physical_volume_may_become_a_disk_without_a_file_system(told: FakeCluster) -> None:
+    raw = SHARED.replace("mountPoint: /srv", "fileSystem: none")
+    volume = {"use": "an LVM physical volume", "holds": "LVM2_member"}
+    tell(told, "n2", GOOD.model_copy(update=volume))
+    status, errors = applied(told, raw)
+    assert (status, "which must no longer use it" in errors, FAILS in errors) == (0, True, False)
+    tell(told, "n2", GOOD.model_copy(update={"use": "swap space", "holds": "swap"}))
+    assert "[E0312]" in applied(told, raw)[1]

@@ -20,7 +20,7 @@ LINES: dict[str, Sequence[Sequence[str]]] = {
         ("--service", "app@blue.service", "--service", "nginx"),
         ("--address", "fd00::9", *TWO),
     ),
-    "haproxy": (AT, ("--address", "fd00::9/64", "--port", "8080")),
+    "haproxy": (AT, ("--address", "fd00::9/64", "--port", "8080"), (*AT, "--runs", "everywhere")),
     "iscsi": ((*AT, *TWO),),
     "mariadb": ((*AT, *TWO, "--mirror-port", "7790"), (*AT, *TWO, "--engine", "drbd")),
     "nfs": ((*AT, *TWO), ("--address", "fd00::9", *TWO, "--client", "fd00::/64")),

@@ -1,6 +1,6 @@
 """A running side takes the secret that the other side would get after a reboot."""
 
-from dataclasses import asdict, replace
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -19,7 +19,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     monkeypatch.setattr(drbd_side, "_kernel_says", lambda: "version: 8.4.11 (api:1/proto:86-101)")
     made = World(tmp_path, monkeypatch)
     made.engine = LinuxDrbd(tmp_path, tmp_path / "key", "boot")
-    made.side.note(plan=asdict(plan(tmp_path)))
+    made.side.note(plan=drbd_side._noted(plan(tmp_path)))
     made.side._write(made.side._wanted(plan(tmp_path), "/dev/a", "/dev/b", "0" * 40, (8, 4)))
     (tmp_path / "key").write_text('{"keys": ["new"]}')
     return made

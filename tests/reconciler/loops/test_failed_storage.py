@@ -88,7 +88,7 @@ async def test_a_repair_of_the_storage_does_not_wait_for_the_hanging_stop():
 async def test_the_kill_reaches_nothing_of_an_epoch_that_starts_meanwhile(starts_during):
     host, claims = AsyncMock(), {}
     host.network.addresses.return_value = []
-    host.runners.names = host.disks.claims = host.claims.all = dict
+    host.runners.names = host.disks.claims = host.disks.raw.all = host.claims.all = dict
     host.units.claims = host.virtual_machines.domains.claims = lambda: claims
 
     def start(*_):

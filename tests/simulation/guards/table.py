@@ -14,6 +14,7 @@ from tests.simulation.guards import fence_stories as fences
 from tests.simulation.guards import patience_stories as stalls
 from tests.simulation.migration_setup import LIVE, a_copy_that_nobody_hears_of
 from tests.simulation.pairs import guards as pairs
+from tests.simulation.roles import guards as roles
 from tests.support.simulator import scenarios
 from tests.support.simulator.chaos import run_seed
 from tests.support.simulator.holding_setup import held_and_cut_off
@@ -186,6 +187,7 @@ GUARDS: tuple[Guard, ...] = (
     Guard(clockwork.no_confirmation, alone.isolated_behind_a_lying_bmc, variant=alone.DECEIVED),
     Guard(clockwork.no_rest, alone.isolated_behind_a_lying_bmc, variant=alone.DECEIVED),
     *(Guard(off, story, 2, variant) for off, story, variant in pairs.GUARDS),
+    *(Guard(off, story, variant=variant) for off, story, variant in roles.GUARDS),
 )
 
 STORIES: tuple[tuple[Story, int, Variant], ...] = (

@@ -20,7 +20,7 @@ async def agent(cluster: FakeCluster, name: str) -> None:
     state = SimpleNamespace(me=name, keys=KEYS, store=store, clock=clock, cache=cache)
     state.new_wake, state.specs = lambda: wake, SimpleNamespace(resources={})
     here = cluster.directory / name
-    config = AgentConfig.model_construct(run_directory=here, state_directory=here)
+    config = AgentConfig.model_construct(server=name, run_directory=here, state_directory=here)
     await asyncio.gather(cache.follow_run(), LogsLoop(state, partial(answers, config)).run())
 
 

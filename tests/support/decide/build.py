@@ -18,6 +18,7 @@ from reconciler.decide.records import (
     Ownership,
     Verdict,
 )
+from reconciler.decide.roles.derived import with_instances
 from reconciler.decide.snapshot import (
     OwnSession,
     Snapshot,
@@ -78,7 +79,7 @@ class Scene(Given):
             wall=self.wall,
             me=self.me,
             boot_id=boot(self.me),
-            specs=specs,
+            specs=with_instances(specs),
             peers=PeersView(taken_at=self.now, peers=dict(self.peers), **self.pulse),
             own_session=self.own_session,
             fresh_at=self.now,

@@ -21,7 +21,9 @@ from reconciler.ports.mirrors import (
     RecordUnavailable,
     Stopped,
 )
+from reconciler.ports.raw_devices import RawDevice
 from reconciler.ports.volumes import UNMOUNT_LIMIT_S, FileSystem, Mounted, Scanned
+from specs.raw_devices import device_path
 
 
 class Changes:
@@ -239,10 +241,53 @@ class MemoryVolumes:
         self.mounts.pop(directory, None)
 
 
+class MemoryRawDevices:
+    """Simulated raw devices, by (resource, volume). Those of a resource in `held` stay open."""
+
+    def __init__(self) -> None:
+        self.offered: dict[tuple[str, str], RawDevice] = {}
+        self.held: set[str] = set()
+
+    def all(self) -> dict[str, tuple[RawDevice, ...]]:
+        offered = self.offered.items()
+        return {name: tuple(d for (r, _), d in offered if r == name) for name, _ in self.offered}
+
+    def path(self, resource: str, volume: str) -> str:
+        return device_path(resource, volume)
+
+    async def offer(
+        self,
+        resource: str,
+        volume: str,
+        disk: str,
+        permit: Permit,
+        *,
+        offset: int = 0,
+        size: int = 0,
+        direct: bool = False,
+    ) -> None:
+        permit.check()
+        assert (resource, volume) not in self.offered
+        node = disk if direct else f"/dev/loop-of{disk}+{offset}"
+        path = self.path(resource, volume)
+        self.offered[resource, volume] = RawDevice(volume, path, node, permit.epoch)
+
+    async def withdraw(self, resource: str, volume: str, grace_s: float, limit_s: float) -> str:
+        if resource in self.held:
+            self.offered[resource, volume] = replace(self.offered[resource, volume], usable=False)
+            raise HostError("it is still held by dm-0")
+        del self.offered[resource, volume]
+        return ""
+
+    async def end_writers(self, device: str, grace_s: float, limit_s: float) -> str:
+        return ""
+
+
 class MemoryDisks:
     """Claims, and who has reserved which disk: `(resource, epoch)` by device."""
 
     def __init__(self) -> None:
+        self.raw = MemoryRawDevices()
         self.noted: dict[str, Claim] = {}
         self.holders: dict[str, tuple[str, int]] = {}
         self.view = DiskView("")

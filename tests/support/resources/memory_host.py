@@ -491,6 +491,7 @@ class MemoryHost:
         self.mirrors.running.clear()
         self.volumes.mounts.clear()
         self.disks.holders.clear()
+        self.disks.raw.offered.clear()
         self.claims.held.clear()
         self.claims.changes.tell()
         self.volumes.changes.tell()
@@ -504,7 +505,7 @@ class MemoryHost:
         ours = [one for one in self.network.held if one.owner is not None]
         views = sorted(self.runners.views.items(), key=lambda item: item[0])
         mirrors, mounts = self.mirrors.serving.items(), self.volumes.mounts.items()
-        reserved = sorted(self.disks.holders.items())
+        reserved = [*sorted(self.disks.holders.items()), *sorted(self.disks.raw.offered)]
         units = (*sorted(self.units.claimed.items()), *sorted(self.units.running))
         claims = sorted(self.claims.held.items())
         return (*ours, *views, *claims, *units, *sorted(mirrors), *sorted(mounts), *reserved)

@@ -3,13 +3,22 @@
 import asyncio
 import random
 from contextvars import Context
+from dataclasses import replace
 
 from reconciler.decide.records import OperationKind
 from tests.support.simulator import restoring
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.facts import Exclusive, InOrder, Together
-from tests.support.simulator.faults import LAST_AT_S, Fault, carry_out, draw, end_all
+from tests.support.simulator.faults import (
+    LAST_AT_S,
+    Fault,
+    carry_out,
+    draw,
+    draw_with_roles,
+    end_all,
+)
 from tests.support.simulator.play import Outcome, play
+from tests.support.simulator.role_faults import runs_of
 from tests.support.simulator.variants import Variant, pair_variant_of, variant_of
 from tests.support.simulator.world import Violation
 
@@ -33,15 +42,21 @@ def run_seed(
     size: int | None = None,
     schedule: tuple[Fault, ...] | None = None,
     variant: Variant | None = None,
+    *,
+    roles: bool = False,
 ) -> Outcome:
-    """Same seed (schedule and variant), same trace. Without them the seed draws its own."""
-    servers = size or size_of(seed)
+    """Same seed (schedule and variant), same trace. Without them the seed draws its own.
+
+    With `roles`, the first group has instances, and they have faults of their own.
+    """
+    servers, drawing = size or size_of(seed), draw_with_roles if roles else draw
 
     async def told(cluster: SimCluster) -> None:
-        faults = draw(seed, cluster.names, cluster.groups) if schedule is None else schedule
+        faults = drawing(seed, cluster.names, cluster.groups) if schedule is None else schedule
         await story(cluster, faults)
 
     drawn = pair_variant_of(seed) if servers == 2 else variant_of(seed)
+    drawn = replace(drawn, runs=runs_of(seed)) if roles else drawn
     return play(seed, told, servers, variant or drawn)
 
 

@@ -12,13 +12,18 @@ from reconciler.decide.local.circumstances import circumstances
 from reconciler.decide.records import Coordinator, Operation, OperationKind, Ownership, Wanted
 from reconciler.loops.agent_loops import AgentLoops, AgentPorts
 from reconciler.loops.state import AgentState
+from reconciler.ports.driver import Driver
 from reconciler.ports.store import Delete, Put, StoreError, Transaction
+from specs.instances import PRIMARY_REPLICA, instance_name
+from specs.resource import Resource
 from tests.support.memory_store import MemoryStore, WatchTiming
 from tests.support.resources.memory_disks import MemoryDisks, MemoryMirrors
 from tests.support.simulator import specs as spec_texts
+from tests.support.simulator.database import GROUP, NAME
 from tests.support.simulator.devices import SimPower, SimProber
 from tests.support.simulator.ears import NETWORKS, path_of_heartbeats
 from tests.support.simulator.facts import Disk, End, Frozen, Powered, Pulse, Tick, Unkillable
+from tests.support.simulator.instances import SimResourceAgent
 from tests.support.simulator.invariants.convergence import Convergence
 from tests.support.simulator.machine import SimEvents, SimMachine
 from tests.support.simulator.pair.machines import IN_PAIR_LOOP
@@ -35,7 +40,13 @@ from tests.support.simulator.ports import (
 )
 from tests.support.simulator.pulse import SimPeers, run_pulse
 from tests.support.simulator.pulse_setup import SimPulseSetup
-from tests.support.simulator.specs import RESOURCES_PER_GROUP, SimSpecs, make_specs, read_resource
+from tests.support.simulator.specs import (
+    RESOURCES_PER_GROUP,
+    SimDatabase,
+    SimSpecs,
+    make_specs,
+    read_resource,
+)
 from tests.support.simulator.store import SimFailover, SimStore
 from tests.support.simulator.variants import DISK, PLAIN, Variant
 from tests.support.simulator.virtual_time import SimClock, SimLoop
@@ -103,8 +114,18 @@ class SimCluster:
             for name, running in sorted(host.active.items())
             if not running.still
         )
-        wanted = tuple((f"{g}-{i}", g) for g in self.groups for i in range(RESOURCES_PER_GROUP))
-        return End(self.loop.now, active, wanted, self.names)
+        return End(self.loop.now, active, self._wanted(), self.names)
+
+    def _wanted(self) -> tuple[tuple[str, str], ...]:
+        """The (resource, group) pairs that run in the end."""
+        found = [(f"{g}-{i}", g) for g in self.groups for i in range(RESOURCES_PER_GROUP)]
+        servers = self.names if self.world.variant.runs else ()
+        return (*found, *((instance_name(NAME, s), instance_name(GROUP, s)) for s in servers))
+
+    def primaries(self) -> list[str]:
+        """The servers that run a primary, frozen or not."""
+        hosts = self.world.hosts.values()
+        return [host.name for host in hosts if any(r.is_primary for r in host.active.values())]
 
     def is_converged(self) -> bool:
         """Every group runs whole on its owner, and nothing else runs or stands still."""
@@ -113,9 +134,9 @@ class SimCluster:
             return False
         running = {(name, host.name) for host in hosts for name in host.active}
         found = {(n, server) for n, server in running if n not in self.world.newcomers}
-        owners = {g: self.owner(g) for g in self.groups}
-        wanted = {(f"{g}-{i}", o) for g, o in owners.items() for i in range(RESOURCES_PER_GROUP)}
-        return found == wanted
+        if self.world.variant.runs == PRIMARY_REPLICA and self.primaries() != [self.owner(GROUP)]:
+            return False
+        return found == {(name, self.owner(group)) for name, group in self._wanted()}
 
     def is_protected(self) -> bool:
         """Both servers are armed, if this is a pair."""
@@ -268,17 +289,19 @@ class SimCluster:
             local_state=SimLocalState(host.disk, host.memory),
             rng=rng,
         )
+        resource_agent = SimResourceAgent(world, state, lambda one: loops.roles.siblings(one))  # noqa: PLW0108 - it comes after
+
+        def make_driver(resource: Resource) -> Driver:
+            if isinstance(resource.spec, SimDatabase):
+                return resource_agent.driver(resource)
+            found = lambda: circumstances(state.snapshot(), resource.spec.group)  # noqa: E731
+            return SimDriver(world, server, resource, clock, found)
+
         ports = AgentPorts(
             version="simulated",
             specs=SimSpecs(self, server, store, clock),
             on_specs=lambda specs: pulse_setup.configure(specs),  # noqa: PLW0108 - it comes after
-            make_driver=lambda resource: SimDriver(
-                world,
-                server,
-                resource,
-                clock,
-                lambda: circumstances(state.snapshot(), resource.spec.group),
-            ),
+            make_driver=make_driver,
             read_resource=read_resource,
             follow=NO_FOLLOW,
             start_checks=SimInventory(world, server).checks(),

@@ -40,6 +40,17 @@ class Down(Fact):
 
 
 @dataclass(frozen=True, slots=True)
+class Primary(Fact):
+    """An instance of a `primary-replica` resource was promoted or demoted."""
+
+    server: str
+    group: str
+    resource: str
+    is_primary: bool
+    by_hand: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Copied(Fact):
     """The memory of a running resource has arrived on a server, where it does not run yet."""
 

@@ -11,12 +11,13 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from reconciler.decide.records import OperationKind
-from tests.support.simulator import restoring
+from tests.support.simulator import restoring, role_faults
 from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.database import NAME
 from tests.support.simulator.devices import MODES
 from tests.support.simulator.ears import NETWORKS, path_of_heartbeats
 from tests.support.simulator.pair import faults as pair_faults
-from tests.support.simulator.specs import make_specs
+from tests.support.simulator.specs import database, make_specs
 from tests.support.simulator.variants import (
     EVERY_PROOF,
     SERIAL,
@@ -66,6 +67,18 @@ def draw(seed: int, names: tuple[str, ...], groups: tuple[str, ...]) -> tuple[Fa
         found.append(Fault(round(at, 3), kind, kinds[kind](rng, names, groups)))
         at += rng.random() * 2 * pace
     return tuple(found)
+
+
+def draw_with_roles(
+    seed: int, names: tuple[str, ...], groups: tuple[str, ...]
+) -> tuple[Fault, ...]:
+    """The schedule of a seed, with faults of instances in between."""
+    rng = random.Random(f"roles-{seed}")
+    found = list(draw(seed, names, groups))
+    for kind in rng.choices(list(role_faults.DRAWS), k=rng.choice((3, 10))):
+        at = round(rng.uniform(FIRST_AT_S, LAST_AT_S), 3)
+        found.append(Fault(at, kind, role_faults.DRAWS[kind](rng, names)))
+    return tuple(sorted(found, key=lambda fault: fault.at))
 
 
 def _kinds_of(variant: Variant) -> "dict[str, Draw]":
@@ -304,6 +317,11 @@ def _retime(cluster: SimCluster, dead_man_s: float, watchdog_s: float) -> None:
     change(cluster, cluster=made.cluster, servers=made.servers)
 
 
+def _new_version(cluster: SimCluster, version: str) -> None:
+    new = database(cluster.specs.resources[NAME].spec.runs, version)
+    change(cluster, resources={**cluster.specs.resources, NAME: new})
+
+
 def _lose_disk(cluster: SimCluster, name: str, length: float) -> None:
     cluster.cut_disk(name)
     _later(cluster, length, cluster.heal_disk, name)
@@ -370,7 +388,9 @@ KINDS: dict[str, Callable[..., None]] = {
     "cut_off": _cut_off,
     "cut_off_more": _cut_off,
     "restore": _restore,
+    "new_version": _new_version,
     **pair_faults.KINDS,
+    **role_faults.KINDS,
 }
 
 
@@ -396,5 +416,6 @@ def end_all(cluster: SimCluster) -> None:
             cluster.set_power(name, True)
     if world.pair:
         pair_faults.end_all(cluster)
+    role_faults.end_all(world.database)
     world.calm = True
     world.note("calm")

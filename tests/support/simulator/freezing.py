@@ -17,7 +17,7 @@ WITHIN_S = confirm_within(PROFILES["default"])
 
 def resource_of(entry: Mapping[str, Any]) -> tuple[str, int]:
     """Name and epoch; see `pulse_setup`."""
-    name, _, epoch = str(entry["path"]).split("/")[1].partition("@")
+    name, _, epoch = str(entry["path"]).split("/")[1].rpartition("@")
     return name, int(epoch)
 
 

@@ -29,7 +29,7 @@ class _Host:
     def __init__(self, world: World, server: str) -> None:
         self._host = world.hosts[server]
         self.runners = self.network = self.units = self.virtual_machines = self.domains = self
-        self.processes = self
+        self.processes = self.disks = self.raw = self
 
     def recorded(self) -> list[_Workload]:
         active = self._host.active
@@ -37,6 +37,10 @@ class _Host:
 
     def claims(self) -> dict[str, Any]:
         """No simulated server has units."""
+        return {}
+
+    def all(self) -> dict[str, Any]:
+        """No simulated server has raw disks."""
         return {}
 
     async def outside(self, records: object) -> list[Any]:
@@ -62,6 +66,8 @@ class SimPulseSetup(PulseSetup):
         self._watchdog = SimKeeper(world, state.me)  # type: ignore[assignment]
         self._armed: tuple[float, float] | None = None
         self._deadline = 0.0
+        self._registered, self._listing = None, asyncio.Lock()
+        state.send_kill_list = self._send_kill_list
         self._has_watchdog = bool(world.variant.watchdog_s)
 
     async def run(self) -> None:

@@ -9,15 +9,19 @@ from collections.abc import AsyncIterator, Mapping
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Literal
 
+from reconciler.decide.roles.derived import with_instances
 from reconciler.decide.snapshot import Specs
 from reconciler.loops.specs import RETRY_S
 from reconciler.ports.store import Indeterminate, Store, StoreError
 from reconciler.repository import RepositoryError, SpecRepository
 from specs.cluster import Cluster
+from specs.declaration import resource_field
 from specs.document import Metadata
 from specs.group import Group
+from specs.instances import Runs
 from specs.resource import Resource, ResourceSpec
 from specs.server import Server
+from tests.support.simulator.database import GROUP, NAME
 from tests.support.simulator.facts import Applied, SpecsRead
 from tests.support.simulator.variants import EVERY_PROOF, PLAIN, Variant
 from tests.support.simulator.virtual_time import SimClock
@@ -45,9 +49,23 @@ class SimResource(ResourceSpec):
         return (self.name,)
 
 
+class SimDatabase(ResourceSpec):
+    """The resource that may run on every server. A new `version` restarts it."""
+
+    type: Literal["simulated-database"] = "simulated-database"
+    level: int = 60
+    version: str = resource_field("The version.", default="1")
+
+
+def database(runs: Runs, version: str = "1") -> Resource:
+    spec = SimDatabase(group=GROUP, runs=runs, version=version)
+    return Resource(metadata=Metadata(name=NAME), spec=spec)
+
+
 def read_resource(spec: Mapping[str, Any]) -> Resource:
     resource = dict(spec)
-    resource["spec"] = SimResource.model_validate(resource["spec"])
+    model = SimDatabase if "version" in resource["spec"] else SimResource
+    resource["spec"] = model.model_validate(resource["spec"])
     return Resource.model_validate(resource)
 
 
@@ -112,6 +130,8 @@ def make_specs(
                 metadata=Metadata(name=name),
                 spec=SimResource(group=group, name=name, level=10 + 50 * index, live=variant.live),
             )
+    if variant.runs:
+        resources[NAME] = database(variant.runs)
     return Specs(revision, cluster, servers, {}, found, resources)
 
 
@@ -137,7 +157,7 @@ class SimSpecs:
             now = (self._seen[0], self._cluster.specs.revision)
             if self._seen[0] and now != self._seen:
                 self._seen = now
-                yield self._cluster.specs
+                yield with_instances(self._cluster.specs)
 
     async def _read(self) -> bool:
         while True:

@@ -7,6 +7,8 @@ import random
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from specs.instances import Runs
+
 DISK, SERIAL = "quorum", "line"
 # (D, W) that fit into a session of 10 s: ((D + W) x 1.1 + 1) / 0.9.
 TERMS = ((6.0, 1.0), (5.0, 2.0), (4.0, 1.0), (4.0, 3.0), (3.0, 2.0))
@@ -25,7 +27,7 @@ class Variant:
     of the first one, as the field of its spec says it; "" for nothing. `live`: all that runs can
     move while it runs; only stories of migrations have it. `ask_s`: how long groups ask
     before a failover, 0 for not at all. `tolerance_s`: `stallTolerance`, which adds to
-    `dead_man_s`."""
+    `dead_man_s`. `runs`: the first group also has the resource `pg`, which runs in this way."""
 
     stop: tuple[str, ...] = ()
     expires: bool = False
@@ -46,6 +48,7 @@ class Variant:
     targets: bool = False  # a pair has tie-breaker targets
     unfilled: bool = False  # a pair's spare has never run
     undrilled: bool = False  # no fence device of a pair has passed a drill
+    runs: Runs | None = None
 
     @property
     def is_plain(self) -> bool:

@@ -8,8 +8,10 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, NoReturn
 
+from specs.instances import ALL_PRIMARY
+from tests.support.simulator.database import Database
 from tests.support.simulator.ears import NETWORKS, Ears, path_of_heartbeats
-from tests.support.simulator.facts import Copied, Down, Fact, Hears, Resumed, Still, Up
+from tests.support.simulator.facts import Copied, Down, Fact, Hears, Primary, Resumed, Still, Up
 from tests.support.simulator.hardware import Hardware
 from tests.support.simulator.invariants import ALL
 from tests.support.simulator.invariants.base import Invariant
@@ -36,6 +38,8 @@ class Running:
     epoch: int
     level: int
     still: bool = False
+    is_primary: bool = False
+    version: str = ""
 
 
 def board(server: str, machine: int = 1) -> str:
@@ -92,7 +96,7 @@ class World:
 
     def __init__(self, loop: SimLoop, names: tuple[str, ...], variant: Variant = PLAIN) -> None:
         self.loop, self.names, self.variant = loop, names, variant
-        self.disk = Disk()
+        self.disk, self.database = Disk(), Database()
         self.set_power: Callable[[str, bool, str], None] = lambda *_: None
         self.rng = loop.rng
         self.hosts = {name: Host(name, SimClock(loop)) for name in names}
@@ -199,6 +203,17 @@ class World:
             self.note("still" if still else "goes on", server=server, resource=resource)
             self._wake_watchers(server, resource)
             self.emit(Still(self.loop.now, server, running.group, resource, still))
+
+    def set_primary(
+        self, server: str, resource: str, *, is_primary: bool, by_hand: bool = False
+    ) -> None:
+        running = self.hosts[server].active[resource]
+        if running.is_primary is not is_primary:
+            running.is_primary = is_primary
+            self.note("primary" if is_primary else "replica", server=server, by_hand=by_hand)
+            if self.variant.runs != ALL_PRIMARY:
+                where = server, running.group, resource
+                self.emit(Primary(self.loop.now, *where, is_primary, by_hand))
 
     def copy_resource(self, server: str, to: str, resource: str) -> None:
         """The memory of what runs on `server` has arrived on `to`, for the next epoch."""

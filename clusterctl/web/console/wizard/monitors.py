@@ -45,7 +45,7 @@ def _probes(resource: Resource, types: TypeCatalogue) -> Iterator[dict[str, Any]
         yield {"type": "service", **own}
     if spec.has_main_process:
         yield {"type": "process", **own}
-    if any(use.is_mount_point for use in spec.uses()):
+    if spec.raw_volumes() or any(use.is_mount_point for use in spec.uses()):
         yield {"type": "disk", **own}
 
 

@@ -22,6 +22,7 @@ from tests.support.simulator.invariants.no_stale_memory import NoStaleMemory
 from tests.support.simulator.invariants.no_start_without_proof import NoStartWithoutProof
 from tests.support.simulator.invariants.one_decider import OneDecider
 from tests.support.simulator.invariants.one_holder import OneHolder
+from tests.support.simulator.invariants.one_primary import OnePrimary
 from tests.support.simulator.invariants.pair_fence import PairFence
 from tests.support.simulator.invariants.pause_kept import PauseKept
 from tests.support.simulator.invariants.promise_kept import PromiseKept
@@ -39,6 +40,7 @@ from tests.support.simulator.invariants.thawed_by_its_owner import ThawedByItsOw
 ALL: tuple[type[Invariant], ...] = (
     NoDoubleActive,
     ServesOnce,
+    OnePrimary,
     ThawedByItsOwner,
     ProofBeforeTakeover,
     NoStartWithoutProof,

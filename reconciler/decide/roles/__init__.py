@@ -1,0 +1,1 @@
+"""Resources that run on every server of their group, and the roles of their instances."""

@@ -1,0 +1,102 @@
+"""Plans the steps of a change of roles, and tells resource agents about it.
+
+The server that acts runs its own step: it takes the record `run/changes/<group>`, has every
+instance run a notification, acts, and has them run another. One step runs at a time.
+"""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+
+from reconciler.decide.records.roles import InstanceRole, Intent, RoleChange, Stage
+from reconciler.decide.roles.instances import is_granted
+from reconciler.decide.servers.membership import session_of
+from reconciler.decide.servers.proofs import proof_of_stop
+from reconciler.decide.snapshot import Snapshot
+from specs.instances import instance_name
+
+OPERATIONS = ("demote", "stop", "start", "promote")
+CONTINUES_FOR_S = 60.0
+"""After this time without a step, the rest of a change is planned anew."""
+
+
+@dataclass(frozen=True, slots=True)
+class Notice:
+    """What a resource agent is told about a change. `stage` is set only for a notification."""
+
+    intent: Intent
+    roles: Mapping[str, InstanceRole]
+    operation: str
+    stage: Stage | None = None
+
+
+def notice_of(change: RoleChange, stage: Stage | None = None) -> Notice:
+    return Notice(change.intent, change.roles, change.operation, stage)
+
+
+def is_taken(snapshot: Snapshot, change: RoleChange) -> bool:
+    """Return whether another server is in the middle of a step."""
+    session = session_of(snapshot, change.actor)
+    is_alive = session is not None and session.record.incarnation == change.incarnation
+    return is_alive and change.actor != snapshot.me
+
+
+def reachable(snapshot: Snapshot, group: str, without: Collection[str] = ()) -> tuple[str, ...]:
+    """Return the other servers that have an instance and an agent that can answer."""
+    servers = (name for name in snapshot.specs.servers_of(group) if name != snapshot.me)
+    return tuple(s for s in servers if s not in without and is_granted(snapshot, group, s))
+
+
+def continues(snapshot: Snapshot, group: str, operation: str) -> bool:
+    """Return whether this server's step is the next one of the last change.
+
+    Agents need that to recognise a switchover, or the recovery of a primary in place.
+    """
+    stored = snapshot.changes.get(group)
+    if stored is None or stored.record.actor or snapshot.now - stored.seen_at > CONTINUES_FOR_S:
+        return False
+    change = stored.record
+    left = [op for op in OPERATIONS if getattr(change.intent, op) and op not in change.finished]
+    expected = {s for s, role in change.roles.items() if role.is_running} - set(change.intent.stop)
+    are_there = expected - {snapshot.me} <= set(reachable(snapshot, group))
+    is_next = left[:1] == [operation] and snapshot.me in getattr(change.intent, operation)
+    return is_next and are_there and bool(change.finished)
+
+
+def awaited(snapshot: Snapshot, change: RoleChange) -> tuple[str, ...]:
+    """Return the servers whose answer is still to come."""
+    there = reachable(snapshot, change.group)
+    return tuple(name for name in change.asked if name in there and name not in change.answers)
+
+
+def _running_epochs(snapshot: Snapshot, group: str) -> dict[str, int]:
+    """Map each server whose instance may still run to that instance's epoch."""
+    found = {}
+    for server in snapshot.specs.servers_of(group):
+        stored = snapshot.ownerships.get(instance_name(group, server))
+        if stored and stored.record.owner and proof_of_stop(snapshot, stored.record) is None:
+            found[server] = stored.record.epoch
+    return found
+
+
+def still_late(snapshot: Snapshot, change: RoleChange) -> dict[str, int]:
+    """Return the late instances that have not been restarted since."""
+    epochs = _running_epochs(snapshot, change.group)
+    return {name: epoch for name, epoch in change.late.items() if epochs.get(name) == epoch}
+
+
+def late_after(snapshot: Snapshot, change: RoleChange) -> dict[str, int]:
+    """Return the late instances, with those that have missed this promotion or demotion.
+
+    An instance outlives the session of its agent, and would keep following the old primary.
+    """
+    if change.operation not in ("promote", "demote"):
+        return change.late
+    informed = {change.actor, *change.answers}
+    epochs = _running_epochs(snapshot, change.group)
+    return change.late | {name: epoch for name, epoch in epochs.items() if name not in informed}
+
+
+def is_asked(snapshot: Snapshot, change: RoleChange) -> bool:
+    """Return whether the acting server waits for this server's answer."""
+    me = snapshot.me
+    return is_taken(snapshot, change) and me in change.asked and me not in change.answers

@@ -1,0 +1,261 @@
+"""Judges the instances of a group: which are wanted and healthy, and which may be promoted.
+
+Everything here reads status reports and scores. They choose among servers, and prove nothing: a
+promotion needs the group's grant, which needs a proof that the old owner has stopped.
+"""
+
+from collections.abc import Iterator
+
+from reconciler.decide.keys import Keys
+from reconciler.decide.memo import memoized
+from reconciler.decide.records import Cause, CauseCode, GroupStatus, Phase, Wanted
+from reconciler.decide.records.roles import InstanceRole
+from reconciler.decide.servers.drain import cordon_of
+from reconciler.decide.servers.membership import Standing, session_of, standing
+from reconciler.decide.servers.proofs import proof_of_stop
+from reconciler.decide.snapshot import Snapshot
+from specs.instances import instance_name
+from specs.placement import number_of
+
+
+def needed_by(snapshot: Snapshot, group: str) -> tuple[str, ...]:
+    """Return the groups whose local instance this group needs. Its own comes first."""
+    specs = snapshot.specs
+    if not specs.cloned or group not in specs.groups:
+        return ()
+    others = (entry.group for entry in specs.groups[group].spec.with_instance)
+    return tuple(name for name in dict.fromkeys((group, *others)) if name in specs.cloned)
+
+
+def has_one_primary(snapshot: Snapshot, group: str) -> bool:
+    cloned = snapshot.specs.cloned.get(group)
+    return cloned is not None and cloned.one_primary
+
+
+@memoized
+def attributes_of(snapshot: Snapshot, server: str) -> dict[str, str]:
+    stored, session = snapshot.attributes.get(server), snapshot.sessions.get(server)
+    return stored.record.in_boot(session.record.boot_id if session else "") if stored else {}
+
+
+def score(snapshot: Snapshot, group: str, server: str) -> float | None:
+    """Return the promotion score that the resource agent has given the server, if any."""
+    cloned = snapshot.specs.cloned.get(group)
+    name = f"master-{cloned.promotable}" if cloned else ""
+    found = number_of(attributes_of(snapshot, server).get(name, ""))
+    return found if found == found else None
+
+
+def why_unpromotable(snapshot: Snapshot, group: str, server: str) -> str | None:
+    if (found := score(snapshot, group, server)) is None:
+        return "the resource agent has given it no promotion score"
+    return f"its promotion score is {found:g}" if found < 0 else None
+
+
+def is_granted(snapshot: Snapshot, group: str, server: str) -> bool:
+    """Return whether the server has been given its instance in its present session's boot."""
+    stored, session = (
+        snapshot.ownerships.get(instance_name(group, server)),
+        session_of(snapshot, server),
+    )
+    if stored is None or session is None or stored.record.owner != server:
+        return False
+    is_this_boot = stored.record.boot_id == session.record.boot_id
+    return is_this_boot and proof_of_stop(snapshot, stored.record) is None
+
+
+def status_of(snapshot: Snapshot, group: str, server: str) -> GroupStatus | None:
+    """Return the server's report on its present instance."""
+    name = instance_name(group, server)
+    status = snapshot.group_status.get((server, name))
+    if status is None or not is_granted(snapshot, group, server):
+        return None
+    return status if status.epoch == snapshot.ownerships[name].record.epoch else None
+
+
+def role_of(snapshot: Snapshot, group: str, server: str) -> str | None:
+    status = status_of(snapshot, group, server)
+    return next((one.role for one in status.resources if one.role), None) if status else None
+
+
+def primaries(snapshot: Snapshot, group: str) -> list[str]:
+    """Return the servers that report a primary, except one that has just released the group."""
+    stored = snapshot.ownerships.get(group)
+    is_over = stored is not None and proof_of_stop(snapshot, stored.record) is not None
+    demoted = stored.record.owner if stored and is_over and _is_same_boot(snapshot, group) else None
+    return [
+        server
+        for server in snapshot.specs.servers_of(group)
+        if role_of(snapshot, group, server) == InstanceRole.PRIMARY and server != demoted
+    ]
+
+
+def _is_same_boot(snapshot: Snapshot, group: str) -> bool:
+    record = snapshot.ownerships[group].record
+    session = snapshot.sessions.get(record.owner or "")
+    return session is not None and session.record.boot_id == record.boot_id
+
+
+def has_live_owner(snapshot: Snapshot, group: str) -> bool:
+    """Return whether the group may still run on a server that is online."""
+    stored = snapshot.ownerships.get(group)
+    if stored is None or stored.record.owner is None or proof_of_stop(snapshot, stored.record):
+        return False
+    return standing(snapshot, stored.record.owner) is Standing.ONLINE
+
+
+def why_group_is_stopped(snapshot: Snapshot, group: str) -> Cause | None:
+    """Explain why none of the group's instances should run; None if they should."""
+    stored, spec = snapshot.ownerships.get(group), snapshot.specs.groups[group].spec
+    if stored is None or stored.record.cause_code is CauseCode.DELETED:
+        return Cause("startup is manual") if spec.startup == "manual" else None
+    return Cause(f"group {group} is stopped") if stored.record.wanted is Wanted.OFFLINE else None
+
+
+def why_unwanted(snapshot: Snapshot, group: str, server: str) -> Cause | None:
+    """Explain why the server should not run its instance; None if it should."""
+    drained = Cause.drained(f"{server} is drained") if cordon_of(snapshot, server) else None
+    return why_group_is_stopped(snapshot, group) or drained
+
+
+def last_failure(snapshot: Snapshot, group: str, server: str) -> str | None:
+    verdict = snapshot.verdicts.get(instance_name(group, server))
+    failures = verdict.record.failures if verdict else ()
+    return next((one.reason for one in reversed(failures) if one.kind != "lost"), None)
+
+
+def why_unhealthy(snapshot: Snapshot, group: str, server: str) -> str | None:
+    """Explain why the server has no healthy instance of the group; None if it has one."""
+    subject, status = f"the instance of group {group}", status_of(snapshot, group, server)
+    if server not in snapshot.specs.servers_of(group):
+        return f"group {group} has no instance there"
+    if status is None or status.phase is not Phase.ONLINE:
+        if failure := last_failure(snapshot, group, server):
+            return f"{subject} has failed: {failure}"
+        if stopped := why_group_is_stopped(snapshot, group):
+            return f"{subject} is not running: {stopped.text}"
+        return f"{subject} is {status.phase.value if status else 'not running yet'}"
+    if snapshot.ownerships[status.group].record.releasing:
+        return f"{subject} is stopping"
+    cloned = snapshot.specs.cloned[group]
+    seen = {one.name: one for one in status.resources}
+    for name in cloned.resources:
+        one = seen.get(instance_name(name, server))
+        if one is None or one.state != "active":
+            return f"{name} is {one.state if one else 'not started yet'} there"
+    role = role_of(snapshot, group, server)
+    fit = (InstanceRole.PRIMARY, InstanceRole.REPLICA)[: 1 + cloned.one_primary]
+    if cloned.promotable and role not in fit:
+        return f"the role of {cloned.promotable} is {role or InstanceRole.UNKNOWN.value} there"
+    return None
+
+
+def is_starting(snapshot: Snapshot, group: str, server: str) -> bool:
+    """Return whether the server's instance is about to be online, and has not failed recently."""
+    if standing(snapshot, server) is not Standing.ONLINE or why_unwanted(snapshot, group, server):
+        return False
+    status = status_of(snapshot, group, server)
+    is_up = status is not None and status.phase in (Phase.ONLINE, Phase.FAILED)
+    listed = server in snapshot.specs.servers_of(group)
+    return listed and not is_up and last_failure(snapshot, group, server) is None
+
+
+def is_being_promoted(snapshot: Snapshot, group: str, server: str) -> bool:
+    """Return whether the server is about to promote its `all-primary` instance by itself."""
+    is_replica = role_of(snapshot, group, server) == InstanceRole.REPLICA
+    is_due = is_replica and why_unpromotable(snapshot, group, server) is None
+    return is_due and not has_one_primary(snapshot, group)
+
+
+def why_down(snapshot: Snapshot, group: str, server: str) -> str | None:
+    """Explain why groups should leave the server's instance. A restart in place is no reason."""
+    status = status_of(snapshot, group, server)
+    is_online = status is not None and status.phase is Phase.ONLINE and not status.retries
+    is_demoted = role_of(snapshot, group, server) == InstanceRole.REPLICA
+    if is_demoted and not has_one_primary(snapshot, group):
+        is_online = is_online and is_being_promoted(snapshot, group, server)
+    if is_online or is_starting(snapshot, group, server):
+        return None
+    return why_unhealthy(snapshot, group, server)
+
+
+def _in_service(snapshot: Snapshot, group: str) -> Iterator[str]:
+    for server in snapshot.specs.servers_of(group):
+        is_online = standing(snapshot, server) is Standing.ONLINE
+        if is_online and why_unwanted(snapshot, group, server) is None:
+            yield server
+
+
+def is_outdated(snapshot: Snapshot, group: str, server: str) -> bool:
+    status = status_of(snapshot, group, server)
+    return status is not None and bool(status.outdated)
+
+
+def why_no_restart(snapshot: Snapshot, group: str) -> str | None:
+    """Explain why no instance may be restarted for a changed spec now; None if one may."""
+    reports = {
+        server: status_of(snapshot, group, server) for server in _in_service(snapshot, group)
+    }
+    changed_at = min((one.revision for one in reports.values() if one and one.outdated), default=0)
+    for server, status in reports.items():
+        why = why_unhealthy(snapshot, group, server)
+        if status is not None and status.revision < changed_at:  # else the owner might be first
+            why = why or "the agent has not read the changed spec yet"
+        if has_one_primary(snapshot, group) and not is_outdated(snapshot, group, server):
+            why = why or why_unpromotable(snapshot, group, server)
+        if why is not None:
+            return f"on {server}, {why.removesuffix(' there')}"
+    return None
+
+
+@memoized
+def next_to_restart(snapshot: Snapshot, group: str) -> str | None:
+    """Return the server whose turn it is to restart its instance for a changed spec, if any.
+
+    The owner comes last, and nobody has a turn while any instance is unhealthy.
+    """
+    outdated = [s for s in _in_service(snapshot, group) if is_outdated(snapshot, group, s)]
+    if not outdated or why_no_restart(snapshot, group) is not None:
+        return None
+    stored = snapshot.ownerships.get(group)
+    return min(outdated, key=lambda server: stored is not None and stored.record.owner == server)
+
+
+def ruled_out_by_instances(snapshot: Snapshot, group: str, server: str) -> str | None:
+    """Explain which instance keeps the group off the server; None if none does."""
+    for needed in needed_by(snapshot, group):
+        if (why := why_unhealthy(snapshot, needed, server)) is not None:
+            return why
+        if next_to_restart(snapshot, needed) == server:
+            return f"the instance of group {needed} is about to restart with a changed spec"
+    if not has_one_primary(snapshot, group):
+        return None
+    stored = snapshot.ownerships.get(group)
+    is_held = stored is not None and proof_of_stop(snapshot, stored.record) is None
+    owner = stored.record.owner if stored and is_held else None
+    if others := [name for name in primaries(snapshot, group) if name not in (server, owner)]:
+        return f"the instance on {others[0]} is already a primary"
+    if (
+        role_of(snapshot, group, server) == InstanceRole.PRIMARY
+        and score(snapshot, group, server) is None
+    ):
+        return None  # it ran before the cluster managed it
+    return why_unpromotable(snapshot, group, server)
+
+
+def eligibility_keys(
+    snapshot: Snapshot, keys: Keys, group: str, server: str
+) -> Iterator[tuple[str, int]]:
+    """Yield the (key, revision) pairs that made `server` eligible, for the grant to compare."""
+    for needed in needed_by(snapshot, group):
+        name = instance_name(needed, server)
+        for key, stored in (
+            (keys.group(name), snapshot.ownerships.get(name)),
+            (keys.release(name), snapshot.releases.get(name)),
+        ):
+            yield key, stored.mod_revision if stored else 0
+    found = snapshot.specs.groups.get(group)
+    by_attribute = found is not None and any(rule.attribute for rule in found.spec.placement)
+    if by_attribute or has_one_primary(snapshot, group):
+        attributes = snapshot.attributes.get(server)
+        yield keys.attributes(server), attributes.mod_revision if attributes else 0

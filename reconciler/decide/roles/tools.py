@@ -1,0 +1,50 @@
+"""Answers what the tools of resource agents, such as crm_mon, need to know about instances."""
+
+from reconciler.decide.keys import Keys
+from reconciler.decide.records import Phase
+from reconciler.decide.records.roles import InstanceRole, Stage
+from reconciler.decide.roles.instances import status_of
+from reconciler.decide.servers.membership import proven_off
+from reconciler.decide.snapshot import Snapshot
+from specs.instances import instance_name, plain_name
+
+
+def instance_roles(snapshot: Snapshot) -> dict[str, dict[str, str]]:
+    """Map each resource that runs on every server to its role on each server where it is active."""
+    found: dict[str, dict[str, str]] = {}
+    for group, cloned in snapshot.specs.cloned.items():
+        found |= {name: {} for name in cloned.resources}
+        for server in snapshot.specs.servers_of(group):
+            status = status_of(snapshot, group, server)
+            for one in status.resources if status else ():
+                if one.state == "active" and plain_name(one.name) in cloned.resources:
+                    found[plain_name(one.name)][server] = one.role or "started"
+        stored = snapshot.changes.get(group)
+        change = stored.record if stored and cloned.promotable in found else None
+        if change and change.actor and change.stage is Stage.POST and change.operation == "promote":
+            # The notification arrives before the new primary's status.
+            found[cloned.promotable][change.actor] = InstanceRole.PRIMARY.value
+    return found
+
+
+def right_to_write(snapshot: Snapshot, resource: str) -> tuple[tuple[str, int], ...] | None:
+    """Return the (key, revision) pairs on which an instance's write of an attribute depends.
+
+    Return None if it must not write: a server that was fenced, or that still runs a group which has
+    a new owner, could otherwise change the scores that choose the next primary.
+    """
+    found = snapshot.specs.resources.get(instance_name(resource, snapshot.me))
+    if found is None:
+        return ()
+    keys, group = Keys(snapshot.specs.cluster.metadata.name), plain_name(found.spec.group)
+    owned, local = snapshot.ownerships.get(group), snapshot.local_groups.get(group)
+    runs_here = local is not None and local.phase is not Phase.OFFLINE
+    is_deposed = runs_here and owned is not None and owned.record.owner not in (None, snapshot.me)
+    if is_deposed or proven_off(snapshot, snapshot.me, snapshot.boot_id):
+        return None
+    compared = {
+        keys.group(found.spec.group): snapshot.ownerships.get(found.spec.group),
+        keys.group(group): owned,
+        keys.fence(snapshot.me): snapshot.fences.get(snapshot.me),
+    }
+    return tuple((key, stored.mod_revision if stored else 0) for key, stored in compared.items())

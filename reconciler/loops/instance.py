@@ -1,0 +1,275 @@
+"""Runs this server's instance of a promotable resource: its monitor, its role, and its changes.
+
+Invariants: no two actions of the resource agent overlap; an instance whose promotion did not
+clearly succeed is stopped; an instance that is primary without the group's grant is demoted.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+
+from reconciler.decide.local.elsewhere import has_run
+from reconciler.decide.ownership.waits import runs
+from reconciler.decide.records.roles import InstanceRole, Intent, Stage
+from reconciler.decide.roles.changes import Notice
+from reconciler.decide.roles.instances import primaries, score
+from reconciler.decide.servers.membership import session_proven
+from reconciler.decide.servers.pause import pause_of_group
+from reconciler.decide.snapshot import Snapshot
+from reconciler.loops.role_changes import RoleChanges, Step
+from reconciler.loops.state import AgentState
+from reconciler.ports.driver import Permit, PermitExpired, ResourceError, ResourceState
+from reconciler.ports.roles import Promotes
+from specs.instances import ALL_PRIMARY, plain_name
+from specs.resource import Resource
+
+ELECTION_MONITOR_S = 1.0
+"""The monitor interval while there is no primary, because some agents elect one in the monitor."""
+TICK_S = 0.25
+
+
+class Instance:
+    """The state that the drivers of the instance and of the primary role share.
+
+    `resource` and `driver` are those with which the instance was last started. `needs_restart` says
+    why it must be restarted although it may run; with `has_failed`, that counts as a failure.
+    `turn` is held for each start, stop, promotion and demotion.
+    """
+
+    def __init__(
+        self, state: AgentState, resource: Resource, driver: Promotes, may_wait: Callable[[], bool]
+    ) -> None:
+        self._state, self._may_wait = state, may_wait
+        self.resource, self.driver = resource, driver
+        self.group, self.name = plain_name(resource.spec.group), plain_name(resource.metadata.name)
+        self.role, self.was_primary = InstanceRole.UNKNOWN, False
+        self.permit: Permit | None = None  # set while the instance is started
+        self.epoch = 0
+        self.needs_restart, self.has_failed = "", False
+        self.notice: Notice | None = None
+        self.turn, self._busy = asyncio.Lock(), asyncio.Lock()
+        self.changes = RoleChanges(state, self.group, lambda: self.role, self._notify)
+        self._may_be_promoting = False
+        self._news = asyncio.Event()
+        self._checked_at = float("-inf")
+
+    async def changed(self) -> None:
+        await self._news.wait()
+
+    def _tell(self) -> None:
+        news, self._news = self._news, asyncio.Event()
+        news.set()
+        self._state.wake()
+
+    def set_role(self, role: InstanceRole) -> None:
+        if role is InstanceRole.UNKNOWN or role is self.role:
+            return
+        self.was_primary = role.is_primary or (self.was_primary and not role.is_running)
+        self.role = role
+        self._tell()
+
+    def restart(self, reason: str, *, failed: bool) -> None:
+        if not self.needs_restart:
+            self.needs_restart, self.has_failed = reason, failed
+            self._tell()
+
+    def _always(self) -> Permit:
+        return Permit(self.epoch, lambda: True)
+
+    async def check(self, permit: Permit | None = None) -> InstanceRole:
+        """Run the monitor, and return its result. With a permit, it is a periodic check."""
+        async with self._busy:
+            # Agents take a monitor without an interval for a probe, which may reset their score.
+            is_started = permit is not None or self.permit is not None
+            role = await self.driver.check_role(permit or self._always(), periodic=is_started)
+            self._checked_at = self._state.clock.now() if permit else float("-inf")
+            self.set_role(role)
+        return role
+
+    # -- steps ----------------------------------------------------------------------------------
+
+    @asynccontextmanager
+    async def step(
+        self, operation: str, intent: Intent, permit: Permit | None = None
+    ) -> AsyncIterator[Notice | None]:
+        """Run an action between its notifications. Without a permit, it waits only while it may."""
+
+        def may_wait() -> bool:
+            if permit is not None:
+                permit.check()
+                return True
+            snapshot = self._state.snapshot()
+            return snapshot is not None and session_proven(snapshot) and self._may_wait()
+
+        notify_s = (await self.driver.role_timing()).notify_s
+        step = Step(operation, intent, notify_s, may_wait)
+        async with self.changes.step(step) as notice, self._told(notice):
+            yield notice
+
+    @asynccontextmanager
+    async def _told(self, notice: Notice | None) -> AsyncIterator[None]:
+        async with self._busy:
+            self.notice = notice
+            try:
+                yield
+            finally:
+                self.notice = None
+
+    async def _notify(self, notice: Notice) -> None:
+        async with self._told(notice):
+            if self.role is InstanceRole.STOPPED:
+                return
+            try:
+                await self.driver.run_action("notify", self._always())
+            except ResourceError as error:  # as under Pacemaker, that changes nothing
+                self._state.events.emit(
+                    "notification_action_failed",
+                    group=self.group,
+                    resource=self.name,
+                    reason=str(error),
+                )
+            if notice.stage is Stage.POST and notice.operation in ("start", "promote"):
+                self._checked_at = float("-inf")  # the monitor sets the new scores
+
+    async def promote(self, permit: Permit) -> None:
+        """Promote the instance, with `turn` held. Raises `ResourceError` or `PermitExpired`."""
+        me, began = self._state.me, self._state.clock.now()
+        async with self.step("promote", Intent(promote=(me,)), permit) as notice:
+            roles = notice.roles if notice else {}
+            rivals = [name for name, role in roles.items() if role is InstanceRole.PRIMARY]
+            is_single = self.resource.spec.runs != ALL_PRIMARY
+            if is_single and notice and (left := set(rivals) - {me, *notice.intent.demote}):
+                raise PermitExpired(f"the instance on {min(left)} is still a primary")
+            try:
+                await self.driver.run_action("promote", permit)
+            except BaseException:  # also a cancellation: the promotion may still complete
+                self._may_be_promoting = True
+                self.restart("its promotion did not succeed", failed=not is_single)
+                raise
+            self.set_role(InstanceRole.PRIMARY)
+        self._checked_at = float("-inf")
+        took = round((self._state.clock.now() - began) * 1000, 1)
+        self._state.events.emit(
+            "instance_promoted", group=self.group, resource=self.name, duration_ms=took
+        )
+
+    async def demote(self, intent: Intent) -> bool:
+        """Demote the instance, with `turn` held. Return whether the monitor confirms it."""
+        me, began = self._state.me, self._state.clock.now()
+        if self.role is not InstanceRole.PRIMARY:
+            self.restart("it has failed as primary", failed=True)
+            if self.may_recover():
+                intent = Intent(demote=(me,), stop=(me,), start=(me,), promote=(me,))
+        try:
+            async with self.step("demote", intent):
+                await self.driver.run_action("demote", self._always())
+                self.set_role(await self.driver.check_role(self._always(), periodic=False))
+        except ResourceError as error:
+            self._state.events.emit(
+                "demotion_failed", group=self.group, resource=self.name, reason=str(error)
+            )
+            return False
+        if self.role not in (InstanceRole.REPLICA, InstanceRole.STOPPED):
+            return False
+        if self.role is InstanceRole.STOPPED:
+            self.restart("its agent stops it in order to demote it", failed=False)
+        self.was_primary = False
+        took = round((self._state.clock.now() - began) * 1000, 1)
+        self._state.events.emit(
+            "instance_demoted", group=self.group, resource=self.name, duration_ms=took
+        )
+        return True
+
+    async def stop(self, epoch: int, *, restarts: bool) -> None:
+        """Stop the instance, with `turn` held. Raises `ResourceError`."""
+        me = (self._state.me,)
+        async with self.step("stop", Intent(stop=me, start=me if restarts else ())):
+            await self.driver.deactivate(epoch)
+            self.set_role(InstanceRole.STOPPED)
+            self.was_primary = self._may_be_promoting = False
+
+    def may_recover(self) -> bool:
+        """Return whether a crashed primary may be recovered in place, in order to demote it.
+
+        The agent may start it as a primary for that, so this server must still own the group.
+        """
+        snapshot = self._state.snapshot()
+        if snapshot is None or not session_proven(snapshot) or not runs(snapshot, self.group):
+            return False
+        return snapshot.ownerships[self.group].record.owner == snapshot.me
+
+    def may_demote(self, role: InstanceRole) -> bool:
+        """Return whether there is a primary to demote. Agents refuse to stop one."""
+        has_crashed = self.was_primary and role in (InstanceRole.STOPPED, InstanceRole.FAILED)
+        return role is InstanceRole.PRIMARY or (
+            (role.is_primary or has_crashed) and self._may_wait()
+        )
+
+    async def end_role(self, intent: Intent, *, is_unsure: bool = False) -> None:
+        """Make sure that the instance is no primary, with `turn` held. Raises `ResourceError`.
+
+        `is_unsure` means that a promotion may still be under way, whatever the monitor says.
+        """
+        role = await self.check()
+        is_unsure = is_unsure or self._may_be_promoting
+        if role is InstanceRole.REPLICA and not is_unsure:
+            return
+        if role is InstanceRole.STOPPED and not self.was_primary and not is_unsure:
+            return
+        if self.may_demote(role) and await self.demote(intent):
+            return
+        self.restart("it was stopped to end its primary role", failed=False)
+        await self.stop(self.epoch, restarts=True)
+
+    # -- watching -------------------------------------------------------------------------------
+
+    async def watch(self, permit: Permit, holds_role: Callable[[], bool]) -> None:
+        """Monitor the instance and correct its role, until cancelled."""
+        every_s = (await self.driver.role_timing()).monitor_s
+        while True:
+            await self._state.clock.sleep(self._state.next_look(TICK_S))
+            if self.turn.locked() or not permit.is_valid():
+                continue
+            if (snapshot := self._state.snapshot()) is None:
+                continue
+            is_led = bool(primaries(snapshot, self.group)) or self.changes.is_under_way
+            if snapshot.now - self._checked_at >= (every_s if is_led else ELECTION_MONITOR_S):
+                await self.check(permit)
+            elif not self.needs_restart and pause_of_group(snapshot, self.group) is None:
+                async with self.turn:
+                    with suppress(PermitExpired):
+                        await self._correct(snapshot, permit, holds_role=holds_role())
+
+    async def _correct(self, snapshot: Snapshot, permit: Permit, *, holds_role: bool) -> None:
+        me, points = self._state.me, score(snapshot, self.group, self._state.me)
+        is_primary = self.role is InstanceRole.PRIMARY
+        try:
+            if self.resource.spec.runs == ALL_PRIMARY:
+                if points is not None and points >= 0 and self.role is InstanceRole.REPLICA:
+                    await self.promote(permit)
+                elif points is not None and points < 0 and is_primary:
+                    await self.end_role(Intent(demote=(me,)))
+            elif is_primary and not holds_role and _is_usurped(snapshot, self.group, self.name):
+                self._state.events.emit(
+                    "unowned_primary_found", group=self.group, resource=self.name
+                )
+                await self.end_role(Intent(demote=(me,)))
+        except ResourceError as error:
+            self.needs_restart, self.has_failed = str(error), True
+            self._tell()
+
+    async def is_up(self) -> bool:
+        """Return whether the instance is started and healthy."""
+        if self.permit is None or self.needs_restart or not self.role.is_running:
+            return False
+        return (await self.driver.observe()).state is ResourceState.ACTIVE
+
+
+def _is_usurped(snapshot: Snapshot, group: str, resource: str) -> bool:
+    """Return whether a primary here must be demoted. One that ran before the cluster is kept."""
+    stored = snapshot.ownerships.get(group)
+    release = snapshot.releases.get(group)
+    if stored is None or not has_run(snapshot, group, resource):
+        return False
+    is_released = release is not None and release.record.epoch >= stored.record.epoch
+    return stored.record.owner != snapshot.me or is_released

@@ -1,0 +1,278 @@
+"""The two drivers of a promotable resource: that of its instance, and that of the primary role."""
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import replace
+
+from reconciler.decide.ownership.departures import heads_for, in_transit
+from reconciler.decide.records.roles import InstanceRole, Intent
+from reconciler.decide.roles.instances import primaries, why_unpromotable
+from reconciler.first_of import first_of
+from reconciler.loops.instance import Instance
+from reconciler.loops.state import AgentState
+from reconciler.patience import report
+from reconciler.ports.driver import (
+    KeepsUp,
+    Kills,
+    Observation,
+    Permit,
+    ResourceError,
+    ResourceState,
+)
+from reconciler.ports.host import HostError
+from reconciler.ports.roles import Promotes
+from specs.instances import PRIMARY_REPLICA
+from specs.resource import DriftRule, Resource
+
+POLL_S = 0.05
+ELIGIBLE_WITHIN_S = 60.0
+"""How long a promotion waits for a score, or for another primary to be demoted."""
+_AT_ONCE = DriftRule(0.0, "a restart that the role requires")
+
+
+class _NoMigration:
+    async def migrate(self, epoch: int, to: str, tell: Callable[[str], None]) -> bool:  # noqa: ARG002
+        return False
+
+    async def adapt(self, new: Resource, permit: Permit) -> bool:  # noqa: ARG002
+        return False
+
+
+class InstanceDriver(_NoMigration):
+    """Starts and stops an instance, with its notifications. A primary is demoted before a stop.
+
+    `restarts` tells whether a stop is part of a restart. `holds_role` tells whether this server
+    has started the group's primary role.
+    """
+
+    def __init__(
+        self,
+        state: AgentState,
+        instance: Instance,
+        resource: Resource,
+        driver: Promotes,
+        restarts: Callable[[], bool],
+        holds_role: Callable[[], bool],
+    ) -> None:
+        self._state, self._instance, self._resource, self._driver = (
+            state,
+            instance,
+            resource,
+            driver,
+        )
+        self._restarts, self._holds_role = restarts, holds_role
+        self._watching: asyncio.Task[None] | None = None
+        self._seen_restart = ""
+
+    @property
+    def role(self) -> InstanceRole:
+        return self._instance.role
+
+    async def observe(self) -> Observation:
+        instance, found = self._instance, await self._driver.observe()
+        self._seen_restart = reason = instance.needs_restart
+        if not reason or instance.permit is None:
+            return found
+        state = ResourceState.FAILED if instance.has_failed else ResourceState.PARTIAL
+        return replace(found, state=state, reason=reason, drift_rule=_AT_ONCE)
+
+    async def prepare(self) -> None:
+        await self._driver.prepare()
+
+    async def activate(self, permit: Permit) -> None:
+        instance = self._instance
+        async with instance.turn:
+            self._take_over(permit.epoch)
+            found = await self._driver.observe()
+            if found.state is ResourceState.ACTIVE and found.epoch == permit.epoch:
+                await self._driver.activate(permit)
+            else:
+                await self._clear_crash(permit.epoch)
+                instance.set_role(InstanceRole.STOPPED)
+                async with instance.step("start", Intent(start=(self._state.me,)), permit):
+                    await self._driver.activate(permit)
+                    role = await self._driver.check_role(permit, periodic=False)
+                    instance.set_role(role if role.is_running else InstanceRole.FAILED)
+                instance.needs_restart = ""
+            if not instance.role.is_running:
+                await instance.check()
+            self._watch(permit)
+
+    async def _clear_crash(self, epoch: int) -> None:
+        """Recover an instance that crashed with its server. Raises `ResourceError` if stale."""
+        instance = self._instance
+        if instance.resource.spec.runs != PRIMARY_REPLICA:
+            return
+        if (role := await instance.check()) is InstanceRole.FAILED:
+            await instance.stop(epoch, restarts=True)  # agents recover a replica in this stop
+        if role is not InstanceRole.FAILED_PRIMARY:
+            return
+        if not instance.may_recover() or not await instance.demote(Intent()):
+            text = "it has crashed as a primary, and its agent cannot start it as a replica"
+            raise ResourceError(f"{text}; copy its data from the present primary", retry=False)
+
+    def _take_over(self, epoch: int) -> None:
+        instance = self._instance
+        instance.resource, instance.driver = self._resource, self._driver
+        instance.epoch = max(instance.epoch, epoch)
+
+    async def keep_up(self, permit: Permit) -> None:
+        self._take_over(permit.epoch)
+        if isinstance(self._driver, KeepsUp):
+            await self._driver.keep_up(permit)
+        self._watch(permit)
+
+    def _watch(self, permit: Permit) -> None:
+        self._instance.permit = permit
+        if self._watching is None:
+            self._watching = asyncio.create_task(self._instance.watch(permit, self._holds_role))
+            self._watching.add_done_callback(self._ended)
+
+    def _ended(self, task: "asyncio.Task[None]") -> None:
+        if not task.cancelled():
+            self._instance.restart(f"its monitor has ended: {task.exception()!r}", failed=True)
+
+    async def deactivate(self, epoch: int) -> None:
+        instance, me = self._instance, (self._state.me,)
+        await self._end_watch()
+        async with instance.turn:
+            self._take_over(epoch)
+            instance.permit = None
+            is_started = (await self._driver.observe()).state is not ResourceState.INACTIVE
+            role = await instance.check()
+            if not is_started and not role.is_running:
+                await self._driver.deactivate(epoch)
+            else:
+                again = me if self._restarts() or role is InstanceRole.FAILED else ()
+                if instance.may_demote(role):
+                    await instance.demote(Intent(demote=me, stop=me, start=again))
+                await instance.stop(epoch, restarts=bool(again))
+            instance.needs_restart = ""
+
+    async def kill(self, epoch: int) -> None:
+        if isinstance(self._driver, Kills):
+            await self._driver.kill(epoch)
+
+    async def changed(self) -> None:
+        while self._instance.needs_restart == self._seen_restart:
+            inner = asyncio.ensure_future(self._driver.changed())
+            await first_of(inner, self._instance.changed())
+            if inner.done() and not inner.cancelled():
+                return
+
+    async def _end_watch(self) -> None:
+        watching, self._watching = self._watching, None
+        if watching is not None:
+            watching.cancel()
+            await asyncio.wait([watching])
+
+    async def close(self) -> None:
+        await self._end_watch()
+        await self._driver.close()
+
+
+class RoleDriver(_NoMigration):
+    """Promotes this server's instance when its group starts, and demotes it when the group stops.
+
+    `instance` returns None if the resource has no instance here. `is_adopted` means that an earlier
+    agent started the role, so a promotion may be under way.
+    """
+
+    def __init__(
+        self,
+        state: AgentState,
+        group: str,
+        instance: Callable[[], Instance | None],
+        *,
+        is_adopted: bool,
+    ) -> None:
+        self._state, self._group, self._instance = state, group, instance
+        self._is_unsure, self._is_promoted = is_adopted, False
+        self._seen: ResourceState | None = None
+
+    async def observe(self) -> Observation:
+        instance = self._instance()
+        if instance is not None and instance.role is InstanceRole.UNKNOWN:
+            await instance.check()
+        found = self._observation(instance)
+        self._seen = found.state
+        return found
+
+    def _observation(self, instance: Instance | None) -> Observation:
+        role = instance.role if instance else InstanceRole.STOPPED
+        if role is InstanceRole.UNKNOWN:
+            return Observation(ResourceState.UNKNOWN, "the monitor has not reported a role")
+        if role is InstanceRole.PRIMARY:
+            return Observation(ResourceState.ACTIVE)
+        if self._is_promoted or role is InstanceRole.FAILED_PRIMARY:
+            return Observation(ResourceState.FAILED, f"the instance's role is {role.value}")
+        return Observation(ResourceState.INACTIVE)
+
+    async def prepare(self) -> None:
+        """Do nothing, because the instance already runs."""
+
+    async def activate(self, permit: Permit) -> None:
+        state, until = self._state, self._state.clock.now() + ELIGIBLE_WITHIN_S
+        while True:
+            permit.check()
+            instance = self._instance()
+            if instance is None or instance.resource.spec.runs != PRIMARY_REPLICA:
+                why, until = "the instance to start", state.clock.now() + ELIGIBLE_WITHIN_S
+            elif instance.turn.locked() or not await instance.is_up():
+                # The coordinator moves the group if the instance does not come up.
+                why, until = "the instance to start", state.clock.now() + ELIGIBLE_WITHIN_S
+            elif not (why := await self._promote(instance, permit)):
+                self._is_unsure, self._is_promoted = False, True
+                return
+            if state.clock.now() >= until:
+                raise ResourceError(f"timed out while waiting for {why}", retry=False)
+            report(f"the promotion waits for {why}")
+            await state.clock.sleep(POLL_S)
+
+    async def _promote(self, instance: Instance, permit: Permit) -> str:
+        """Promote the instance. Return what that still waits for, or "" once it is primary."""
+        async with instance.turn:
+            if (own := instance.permit) is None or (snapshot := self._state.snapshot()) is None:
+                return "the instance to start"
+            is_primary = instance.role is InstanceRole.PRIMARY
+            others = [name for name in primaries(snapshot, self._group) if name != snapshot.me]
+            if others and not is_primary:
+                return f"the instance on {others[0]} to be demoted"
+            if not is_primary and why_unpromotable(snapshot, self._group, snapshot.me):
+                return "a promotion score"
+            try:
+                await self._state.send_kill_list()
+            except HostError as error:
+                raise ResourceError(
+                    f"the instance cannot be put under the dead-man: {error}"
+                ) from error
+            if self._is_unsure and await instance.check() is InstanceRole.UNKNOWN:
+                return "an earlier action to end"
+            if instance.role is InstanceRole.REPLICA:
+                both = Permit(own.epoch, lambda: permit.is_valid() and own.is_valid())
+                await instance.promote(both)
+            return "" if instance.role is InstanceRole.PRIMARY else "the instance to start"
+
+    async def deactivate(self, epoch: int) -> None:  # noqa: ARG002 - the instance has its own
+        if (instance := self._instance()) is not None:
+            async with instance.turn:
+                await instance.end_role(self._intent(), is_unsure=self._is_unsure)
+        self._is_unsure = self._is_promoted = False
+
+    def _intent(self) -> Intent:
+        """Return the whole change. Agents recognise a switchover by both of its servers."""
+        snapshot, me = self._state.snapshot(), self._state.me
+        is_moving = snapshot is not None and self._group in snapshot.specs.groups
+        target = (
+            heads_for(snapshot, self._group)
+            if snapshot and is_moving and in_transit(snapshot, self._group)
+            else None
+        )
+        return Intent(demote=(me,), promote=(target,) if target else ())
+
+    async def changed(self) -> None:
+        while self._observation(instance := self._instance()).state is self._seen:
+            await (instance.changed() if instance else self._state.clock.sleep(1.0))
+
+    async def close(self) -> None:
+        """Do nothing, because the instance has the background tasks."""

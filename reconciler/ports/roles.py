@@ -1,0 +1,42 @@
+"""The interface of a driver whose resource can be promoted and demoted."""
+
+from dataclasses import dataclass
+from typing import Protocol, runtime_checkable
+
+from reconciler.decide.records.roles import InstanceRole
+from reconciler.decide.roles.changes import Notice
+from reconciler.ports.driver import Driver, Permit
+
+
+@dataclass(frozen=True, slots=True)
+class RoleTiming:
+    """The interval of an instance's monitor, and the timeout of a notification; 0 for none."""
+
+    monitor_s: float
+    notify_s: float = 0.0
+
+
+@dataclass(frozen=True, slots=True)
+class Siblings:
+    """The servers that have an instance of a resource, and the change that it is part of now."""
+
+    servers: tuple[str, ...] = ()
+    notice: Notice | None = None
+
+
+@runtime_checkable
+class Promotes(Driver, Protocol):
+    """The driver of one instance. It runs no monitor by itself, so that no two actions overlap."""
+
+    async def role_timing(self) -> RoleTiming: ...
+
+    async def check_role(self, permit: Permit, *, periodic: bool) -> InstanceRole:
+        """Run the monitor now; `observe` then reflects its result.
+
+        The result is UNKNOWN, and is not recorded, if the permit has expired meanwhile.
+        """
+        ...
+
+    async def run_action(self, action: str, permit: Permit) -> None:
+        """Run `promote`, `demote` or `notify`. Raises `ResourceError` or `PermitExpired`."""
+        ...

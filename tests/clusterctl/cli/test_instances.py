@@ -1,0 +1,282 @@
+"""A group whose resources run on every server is one group to its users, with a role on each."""
+
+import asyncio
+import json
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+
+from clusterctl.access.visibility import visible_state
+from clusterctl.notices.routing import is_selected, item_of, scope_of
+from clusterctl.views.cluster_state import ClusterState, parse_kinds
+from clusterctl.views.stored import read_records
+from clusterctl.web.series import Scrape
+from reconciler.decide.effective_specs import specs_of
+from reconciler.decide.records import (
+    Cordon,
+    Ownership,
+    Phase,
+    ServerStatus,
+    Verdict,
+    Wanted,
+)
+from reconciler.decide.records.agent_metadata import Attributes
+from reconciler.decide.records.readiness import Lack, LackCode, ServerReadiness
+from reconciler.decide.snapshot import Stored, resource_digest
+from reconciler.events import Severity
+from reconciler.repository import SpecRepository
+from specs.notifier import NotifierSpec
+from specs.spec_set import KINDS
+from tests.support.api.given import client_of, site_of
+from tests.support.cli.fixtures import KEYS, SPECS, WALL, FakeCluster, SteadyClock
+from tests.support.cli.instances import DB, SERVERS, fail, instance, score, with_db
+from tests.support.console.shop import event
+from tests.support.decide import build
+from tests.support.memory_store import MemoryStore
+
+CHANGED = DB.replace("pgdata: /a", "pgdata: /b")
+
+
+@pytest.fixture
+def db(cluster: FakeCluster) -> FakeCluster:
+    return with_db(cluster)
+
+
+def shown(cluster: FakeCluster, *args: str) -> Any:
+    return json.loads(cluster.run(*args, "-o", "json").out)
+
+
+def roles(cluster: FakeCluster) -> list[str]:
+    return [one["role"] for one in shown(cluster, "status")["groups"][0]["instances"]]
+
+
+def alarms(cluster: FakeCluster) -> list[tuple[str, str]]:
+    found = shown(cluster, "status")["attention"]
+    return [(one["severity"], one["text"]) for one in found if one["object"] == "group/db"]
+
+
+async def state_of(cluster: FakeCluster) -> ClusterState:
+    clock = SteadyClock()
+    stored = await SpecRepository(MemoryStore(cluster.state, clock), KEYS).read()
+    records = read_records(KEYS, cluster.records(KEYS.root).items())
+    return ClusterState(stored, records, WALL, parse_kinds(stored, KINDS, cluster.catalogue))
+
+
+def test_a_healthy_group_is_one_row_with_its_roles(db: FakeCluster) -> None:
+    status = shown(db, "status")
+    assert (status["state"], [one["name"] for one in status["groups"]]) == ("ok", ["db", "web"])
+    for command in (("status",), ("get", "groups")):
+        assert "● n1 primary  ● n2 replica  ● n3 replica" in db.run(*command).out
+    pg = shown(db, "get", "resource/pg")[0]["status"]
+    assert (pg["type"], pg["state"], pg["activeOn"]) == ("ocf", "active", list(SERVERS))
+    assert db.run("wait", "db", "--for", "healthy").code == 0
+    assert db.run("describe", "group/db@n1").code == 2
+
+
+def test_a_failed_replica_is_a_warning_everywhere_and_no_derived_name_shows(
+    db: FakeCluster,
+) -> None:
+    fail(db, "n2")
+    problem = "pg failed to start: no data directory"
+    assert alarms(db) == [("warning", f"the instance on n2 has failed: {problem}")]
+    for line in (
+        "status",
+        "status -o json",
+        "get groups -o wide",
+        "get resources -o wide",
+        "describe db",
+        "why db",
+        "why pg",
+        "doctor",
+        "drift",
+        "wait db --for healthy --timeout 1s",
+    ):
+        result = db.run(*line.split())
+        text = result.out + result.err
+        assert problem in text, line
+        assert "@n" not in text, line
+        assert "primary-role" not in text, line
+    assert shown(db, "why", "db")["next"].endswith("clusterctl clear group/db")
+    assert shown(db, "get", "resource/pg")[0]["status"]["state"] == "partial"
+
+
+def test_a_replica_without_a_report_is_a_warning(db: FakeCluster) -> None:
+    db.remove(KEYS.group_status("n3", "db@n3"))
+    assert roles(db) == ["primary", "replica", "starting"]
+    assert [severity for severity, _ in alarms(db)] == ["warning"]
+
+
+def test_the_instance_of_a_lost_or_drained_server_adds_no_alarm(db: FakeCluster) -> None:
+    db.remove(KEYS.session("n2"))
+    fail(db, "n3")
+    db.put(KEYS.cordon("n3"), Cordon(server="n3"))
+    assert roles(db) == ["primary", "unknown", "failed"]
+    assert alarms(db) == []
+    assert shown(db, "status")["state"] == "degraded"
+
+
+def test_wrong_roles_and_scores_are_not_green(db: FakeCluster) -> None:
+    score(db, "n2", "-INFINITY")
+    assert alarms(db) == []
+    score(db, "n3", "-1")
+    assert ["cannot be promoted" in text for _, text in alarms(db)] == [True, True]
+    instance(db, "n3", "primary")
+    assert alarms(db)[0] == ("critical", "n1 and n3 each report a primary; only n1 may be one")
+
+
+def test_a_group_is_stopping_until_its_instances_have_stopped(db: FakeCluster) -> None:
+    db.put(KEYS.group("db"), Ownership(group="db", epoch=1, wanted=Wanted.OFFLINE))
+    assert shown(db, "get", "group/db")[0]["status"]["phase"] == "stopping"
+    refused = db.run("delete", "resource/pg")
+    assert (refused.code, "active on n1, n2, n3" in refused.err) == (5, True)
+    for name in (f"db@{server}" for server in SERVERS):
+        db.put(KEYS.group(name), Ownership(group=name, epoch=1, follows="db"))
+    assert (roles(db), alarms(db)) == (["stopped"] * 3, [])
+
+
+def test_a_missing_prerequisite_of_an_instance_is_shown_for_its_group(db: FakeCluster) -> None:
+    lacks = {"pg@n2": (Lack(code=LackCode.AGENT, name="pgsqlms"),)}
+    report = ServerReadiness(
+        server="n2", boot_id="boot-n2", checked={"pg@n2": "db@n2"}, lacks=lacks
+    )
+    db.put(KEYS.server_readiness("n2"), report)
+    assert alarms(db) == [("warning", "db can't go to n2: agent pgsqlms is missing on that server")]
+
+
+def test_why_shows_scores_labels_and_attributes(db: FakeCluster) -> None:
+    rules = "placement: [{attribute: pingd, atLeast: 1}, {label: zone, rule: prefer}]"
+    db.put(KEYS.attributes("n1"), Attributes(kept={"pingd": "3", "master-pg": "7"}))
+    path = db.file("db.yaml", DB.replace("n3]}", f"n3], {rules}}}"))
+    assert db.run("apply", "-f", path, "--yes").code == 0
+    told = shown(db, "why", "db")
+    assert [one["score"] for one in told["instances"]] == ["7", "990", "1000"]
+    assert told["more"]["placement on n1"] == (
+        "attribute pingd is 3; label zone is not set (preferred: not met)"
+    )
+    assert told["more"]["placement on n2"].startswith("attribute pingd is not set (required")
+
+
+def test_a_single_instance_is_not_restarted(db: FakeCluster) -> None:
+    result = db.run("restart", "resource/pg")
+    assert (result.code, db.operations()) == (5, [])
+    assert "clusterctl restart group/db" in result.err
+
+
+def test_plan_names_the_group_and_its_servers(db: FakeCluster) -> None:
+    def effects(text: str) -> list[tuple[str, str, Any]]:
+        found = shown(db, "plan", "-f", db.file("new.yaml", text))["effects"]
+        return [(one["group"], one["kind"], one.get("servers") or one["startsOn"]) for one in found]
+
+    assert effects(CHANGED) == [("db", "rolling-restart", ["n2", "n3", "n1"])]
+    assert effects(DB.replace("n1, n2", "n2")) == [("db", "stop", ["n1"]), ("db", "move", "n3")]
+    other = DB.replace("db", "x").replace("pg}", "y}").replace(".101", ".102")
+    assert effects(other) == [("x", "start", list(SERVERS)), ("x", "start", "n1")]
+    fail(db, "n2")
+    assert ("db", "start", ["n2"]) in effects(CHANGED)
+
+
+def roll(cluster: FakeCluster, second: Callable[[dict[str, str]], None]) -> tuple[int, str]:
+    """Apply a change with --wait. All servers read it; `second` gets the new digests."""
+
+    async def agents() -> None:
+        while (state := await state_of(cluster)).revision < 3:  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+        specs = specs_of(state.specs, 3) if state.specs else None
+        assert specs is not None
+        for server in SERVERS:
+            status = ServerStatus(
+                server=server, boot_id=f"boot-{server}", revision=3, incarnation=f"i{server[1]}"
+            )
+            cluster.put(KEYS.server_status(server), status)
+            role = "primary" if server == "n1" else "replica"
+            instance(cluster, server, role, revision=3, outdated=True)
+        second({name: resource_digest(one) for name, one in specs.resources.items()})
+
+    cluster.background.append(agents)
+    path = cluster.file("db.yaml", CHANGED)
+    result = cluster.run("apply", "-f", path, "--yes", "--wait", "--timeout", "3s")
+    cluster.background.clear()
+    return result.code, result.err
+
+
+@pytest.mark.parametrize(("restarted", "code"), [(SERVERS, 0), (("n2", "n3"), 7)])
+def test_apply_waits_for_the_last_instance(
+    db: FakeCluster, restarted: tuple[str, ...], code: int
+) -> None:
+    def restart(digests: dict[str, str]) -> None:
+        for server in restarted:
+            role = "primary" if server == "n1" else "replica"
+            instance(db, server, role, epoch=2, revision=3, proven=digests)
+
+    found, text = roll(db, restart)
+    assert found == code, text
+    assert ("the instance on n1 is a primary (outdated)" in text) == bool(code)
+
+
+def test_apply_reports_a_halted_rolling_restart(db: FakeCluster) -> None:
+    code, text = roll(db, lambda _: fail(db, "n2", epoch=2))
+    assert code == 6, text
+    assert "halted, and the previous spec runs on n1, n3: the instance on n2 has failed" in text
+    assert "clusterctl rollback --to 2" in text
+    assert any(text.startswith("runs with an older spec on n1, n3") for _, text in alarms(db))
+
+
+def test_simulate_promotes_by_score_and_shows_one_row(db: FakeCluster) -> None:
+    result = shown(db, "simulate", "--kill", "n1")
+    assert result["survived"]
+    assert "@" not in json.dumps(result)
+    assert result["groups"][0]["instances"] == {"n1": "stopped", "n2": "replica", "n3": "primary"}
+    files = db.file("all.yaml", f"{SPECS}---\n{DB.replace('n1, n2, n3', 'n2, n3')}")
+    assert shown(db, "simulate", "-f", files, "--kill", "n2")["groups"][0]["after"] == ["n3"]
+
+
+def test_events_and_notifications_find_an_instance_by_its_group(db: FakeCluster) -> None:
+    failed = event("group_failed", 1, "n2", group="db@n2", reason="pg@n2 has exited")
+    db.put(f"{KEYS.events}{failed.id}", failed)
+    assert "group_failed" in db.run("events", "--group", "db").out
+    assert "group_failed" not in db.run("events", "--group", "web").out
+    item = item_of(failed)
+    assert (item.subject, item.severity) == ("group/db", Severity.WARNING)
+    assert item.line.startswith("group/db, instance on n2: group failed: pg has exited")
+    routes = {"routes": [{"groups": ["db"]}], "syslog": {}}
+    assert is_selected(item, NotifierSpec.model_validate(routes), {})
+    others = (event("group_online", 2, "n1", group=name) for name in ("db", "db@n1"))
+    assert scope_of(item) not in {scope_of(item_of(one)) for one in others}
+
+
+def test_metrics_and_limited_callers_see_the_roles(db: FakeCluster) -> None:
+    fail(db, "n2")
+    state = asyncio.run(state_of(db))
+    text = Scrape("demo", "n3", None, state, ()).text().decode()
+    for sample in (
+        'instance_role{cluster="demo",group="db",role="primary",server="n1"} 1.0',
+        'instance_healthy{cluster="demo",group="db",server="n2"} 0.0',
+        'resource_active{cluster="demo",group="db",resource="pg",server="n3"} 1.0',
+    ):
+        assert sample in text
+    assert "@" not in text
+    assert visible_state(state, ["db"]).group("db").instances == state.group("db").instances
+    assert not visible_state(state, ["web"]).records.instances_of
+
+
+def test_the_console_shows_the_roles(db: FakeCluster) -> None:
+    async def pages() -> None:
+        async with client_of(site_of(db.state, db.catalogue)) as client:
+            for path in ("/", "/groups", "/group/db", "/resource/pg"):
+                answer = await client.get(path)
+                assert answer.status_code == 200, path
+                assert "primary-role" not in answer.text
+                assert "group/db@" not in answer.text
+                assert "replica" in answer.text, path
+                assert "failed" in answer.text, path
+
+    fail(db, "n2")
+    asyncio.run(pages())
+
+
+def test_the_verdict_of_a_removed_instance_is_deleted() -> None:
+    scene = build.Scene()
+    scene.tables["verdicts"]["web@n3"] = Stored(Verdict(group="web@n3", phase=Phase.OFFLINE), 1, 0)
+    scene.store(scene.decide())
+    assert "web@n3" not in scene.tables["verdicts"]

@@ -1,0 +1,1 @@
+"""Stories of a group whose resource `pg` runs on every server, with or without roles."""

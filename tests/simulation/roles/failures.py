@@ -1,0 +1,360 @@
+"""Stories of what goes wrong with a primary and its replicas."""
+
+import asyncio
+from dataclasses import replace
+
+from reconciler.decide.records import OperationKind
+from tests.simulation.roles.steps import (
+    ROLES,
+    actions,
+    begin,
+    instance,
+    kill,
+    lines_since,
+    place,
+    power_on,
+    promote_by_hand,
+    reach,
+    reasons,
+    roles,
+    set_score,
+    stays,
+    succeed,
+    until_action,
+    until_told,
+)
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.instances import TIMEOUT_S
+from tests.support.simulator.play import until
+from tests.support.simulator.scenarios import ask, blocked, expect, isolate, ownership, rejoin
+from tests.support.simulator.world import Running
+
+MOVE = OperationKind.MOVE
+DECEIVED = replace(ROLES, deceives=True)
+STOPPING = replace(ROLES, stop=("a",))
+
+
+async def server_of_the_primary_dies(cluster: SimCluster) -> None:
+    await begin(cluster)
+    cluster.set_power("n1", False)
+    await reach(cluster, "-PR", "n2", within_s=3.0)
+    await reach(cluster, "RPR", "n2")
+
+
+async def server_of_the_primary_dies_with_its_bmc(cluster: SimCluster) -> None:
+    await begin(cluster)
+    cluster.world.hosts["n1"].bmc = "dead"
+    cluster.set_power("n1", False)
+    await until(cluster, lambda: blocked(cluster), "the group is blocked")
+    await stays(cluster, lambda: roles(cluster), "the replicas", 15.0)
+    await ask(cluster, OperationKind.CONFIRM_FENCE, "server/n1", boot_id="n1-boot-1")
+    await reach(cluster, "-PR", "n2")
+
+
+async def primary_dies_until_it_has_no_restarts(cluster: SimCluster) -> None:
+    await begin(cluster)
+    kill(cluster, "n1")
+    await reach(cluster, "PRR", "n1", within_s=6.0)
+    expect(ownership(cluster).epoch == 1, "it is promoted in place")
+    for _ in range(3):
+        await asyncio.sleep(3.0)
+        kill(cluster, "n1")
+        await until(cluster, cluster.is_converged, "a primary")
+    expect(place(cluster) == "n2", f"it has failed over: {roles(cluster)}")
+
+
+async def replicas_die(cluster: SimCluster) -> None:
+    """A lost replica blocks nothing, even if it cannot be fenced."""
+    start = await begin(cluster)
+    kill(cluster, "n2")
+    await reach(cluster, "PRR", "n1", within_s=6.0)
+    await asyncio.sleep(1.0)
+    cluster.world.hosts["n3"].bmc = "dead"
+    cluster.set_power("n3", False)
+    await asyncio.sleep(1.0)
+    expect(not lines_since(cluster, start, "down server=n1"), "the primary is not disturbed")
+    await succeed(cluster, MOVE, to="n2")
+    cluster.set_power("n3", True)
+    await reach(cluster, "RPR", "n2")
+
+
+async def primary_is_isolated(cluster: SimCluster) -> None:
+    """Its BMC says off and does nothing, so only the freeze keeps it from serving."""
+    await begin(cluster)
+    cluster.world.hosts["n1"].bmc = "lies"
+    isolate(cluster, "n1")
+    is_still = lambda: (one := instance(cluster, "n1")) is None or one.still  # noqa: E731
+    await until(cluster, is_still, "the instance is frozen", within_s=1.5)
+    await until(cluster, lambda: place(cluster) == "n2", "a failover")
+    rejoin(cluster, "n1")
+    await until(cluster, lambda: cluster.primaries() == ["n2"], "the old primary ends")
+
+
+async def primary_is_isolated_for_a_moment(cluster: SimCluster) -> None:
+    await begin(cluster)
+    cluster.world.hosts["n1"].bmc = "dead"
+    isolate(cluster, "n1")
+    await asyncio.sleep(2.0)
+    rejoin(cluster, "n1")
+    await until(cluster, cluster.is_converged, "it is thawed", within_s=5.0)
+    await stays(cluster, lambda: roles(cluster), "the primary", 8.0)
+    expect(not actions(cluster), f"nothing is restarted: {actions(cluster)}")
+
+
+async def primary_must_stop_without_the_store(cluster: SimCluster) -> None:
+    """Its agent hangs, so the heartbeat daemon must end the instance with the group."""
+    await begin(cluster)
+    cluster.hang_agent("n1")
+    cluster.world.store_stall_until = cluster.loop.now + 12.0
+    await until(cluster, lambda: not cluster.primaries(), "the primary ends", within_s=9.0)
+    expect(roles(cluster) == "-RR", f"replicas go on: {roles(cluster)}")
+    cluster.unhang_agent("n1")
+    await until(cluster, cluster.is_converged, "all runs again")
+
+
+async def promote_hangs(cluster: SimCluster) -> None:
+    await begin(cluster)
+    cluster.world.database.hangs.add(("n2", "promote"))
+    await ask(cluster, MOVE, "group/a", "n2")
+    await until(cluster, cluster.is_converged, "another server is primary")
+    expect(place(cluster) != "n2" and "stop n2" in actions(cluster), str(actions(cluster)))
+
+
+async def promote_completes_late(cluster: SimCluster) -> None:
+    """The monitor says replica after the timeout, but the database is still at it."""
+    await begin(cluster)
+    cluster.world.database.late_s["n2"] = TIMEOUT_S + 4.0
+    await ask(cluster, MOVE, "group/a", "n2")
+    await until(cluster, cluster.is_converged, "another server is primary")
+    await stays(cluster, lambda: roles(cluster), "the primary", 6.0)
+
+
+async def demote_hangs(cluster: SimCluster) -> None:
+    await begin(cluster)
+    cluster.world.database.hangs.add(("n1", "demote"))
+    await succeed(cluster, MOVE, to="n2")
+    expect(actions(cluster)[:2] == ["demote n1", "stop n1"], str(actions(cluster)))
+    await reach(cluster, "RPR", "n2")
+
+
+async def primary_can_be_neither_demoted_nor_stopped(cluster: SimCluster) -> None:
+    await begin(cluster)
+    cluster.world.database.hangs.add(("n1", "demote"))
+    cluster.world.hosts["n1"].failing_stops = True
+    cluster.operate(MOVE, "group/a", "n2")
+    await until(cluster, lambda: place(cluster) == "n2", "a failover")
+    expect(cluster.world.hosts["n1"].boot > 1 or not cluster.world.hosts["n1"].powered, "a reset")
+
+
+async def notification_hangs(cluster: SimCluster) -> None:
+    await begin(cluster)
+    cluster.world.database.hangs.add(("n3", "notify"))
+    cluster.operate(MOVE, "group/a", "n2")
+    await until_told(cluster, "waiting for n3", within_s=TIMEOUT_S)
+    await reach(cluster, "RPR", "n2")
+
+
+async def agent_of_a_replica_hangs_in_a_change(cluster: SimCluster) -> None:
+    """The change goes on without it, and its instance is restarted afterwards."""
+    await begin(cluster)
+    cluster.world.database.action_s["notify"] = 0.5
+    cluster.operate(MOVE, "group/a", "n2")
+    await until_action(cluster, "n3", "pre-demote")
+    cluster.hang_agent("n3")
+    await until(cluster, lambda: place(cluster) == "n2", "the move")
+    cluster.unhang_agent("n3")
+    await until(cluster, cluster.is_converged, "all runs")
+
+
+async def agent_refuses_a_promotion(cluster: SimCluster) -> None:
+    """PAF elects in this way: the replica with the best score has not got all data."""
+    await begin(cluster)
+    cluster.world.database.positions["n3"] = 1
+    cluster.set_power("n1", False)
+    await until(cluster, lambda: place(cluster) == "n3", "n3 is promoted", within_s=5.0)
+    await reach(cluster, "RRP", "n3")
+    expect(actions(cluster).count("promote n2") == 1, f"n2 is tried once: {actions(cluster)}")
+
+
+async def replica_is_promoted_by_hand(cluster: SimCluster) -> None:
+    start = await begin(cluster)
+    promote_by_hand(cluster, "n3")
+    await reach(cluster, "PRR", "n1", within_s=5.0)
+    expect(actions(cluster) == ["demote n3"], f"the primary is left alone: {actions(cluster)}")
+    expect(bool(lines_since(cluster, start, "unowned_primary_found")), "it is reported")
+
+
+async def primary_is_demoted_by_hand(cluster: SimCluster) -> None:
+    await begin(cluster)
+    cluster.world.set_primary("n1", "pg@n1", is_primary=False, by_hand=True)
+    await reach(cluster, "PRR", "n1", within_s=6.0)
+
+
+def _runs_already(cluster: SimCluster, server: str) -> None:
+    running = Running(f"a@{server}", 0, 0, is_primary=True)
+    cluster.world.hosts[server].active[f"pg@{server}"] = running
+
+
+async def running_primary_is_adopted(cluster: SimCluster) -> None:
+    """It stays primary while the first grant waits for a slow instance."""
+    power_on(cluster)
+    _runs_already(cluster, "n3")
+    cluster.world.hosts["n1"].hung_drivers = True
+    await asyncio.sleep(7.0)
+    cluster.world.hosts["n1"].hung_drivers = False
+    await reach(cluster, "RRP", "n3")
+    expect(sorted(actions(cluster)) == ["start n1", "start n2"], str(actions(cluster)))
+
+
+async def two_primaries_are_found(cluster: SimCluster) -> None:
+    """Neither is the cluster's, so a person chooses."""
+    power_on(cluster)
+    _runs_already(cluster, "n2")
+    _runs_already(cluster, "n3")
+    await until_told(cluster, "is already a primary", within_s=20.0)
+    expect((roles(cluster), cluster.owner("a")) == ("RPP", None), roles(cluster))
+    cluster.world.set_primary("n2", "pg@n2", is_primary=False, by_hand=True)
+    await reach(cluster, "RRP", "n3")
+
+
+async def no_score_is_positive(cluster: SimCluster) -> None:
+    scores = cluster.world.database.scores
+    scores |= {"n1": None, "n2": "-1", "n3": "nonsense"}
+    power_on(cluster)
+    await until_told(cluster, "waiting for a promotion score")
+    await until(cluster, lambda: blocked(cluster), "the group is blocked", within_s=70.0)
+    expect("n2: its promotion score is -1" in reasons(cluster), reasons(cluster))
+    scores["n3"] = "0"
+    await reach(cluster, "RRP", "n3", within_s=4.0)
+
+
+async def score_of_the_owner_turns_negative(cluster: SimCluster) -> None:
+    await begin(cluster)
+    cluster.world.database.scores |= {"n1": "-INFINITY", "n3": "11"}
+    await reach(cluster, "RRP", "n3", within_s=8.0)
+
+
+async def score_falls_while_the_grant_travels(cluster: SimCluster) -> None:
+    await begin(cluster)
+    cluster.world.database.scores["n2"] = "11"
+    await asyncio.sleep(3.0)
+    cluster.world.database.scores["n1"] = "-1"
+    await until(cluster, lambda: ownership(cluster).releasing, "n1 is asked to release")
+    cluster.world.slow_keys[cluster.keys.group("a")] = 1.5
+    await until(cluster, lambda: bool(lines_since(cluster, 0, "group_stopped")), "it has stopped")
+    await asyncio.sleep(0.2)
+    set_score(cluster, "n2", "-1")
+    await asyncio.sleep(1.0)
+    cluster.world.slow_keys.clear()
+    await reach(cluster, "RRP", "n3")
+    expect(ownership(cluster).epoch == 2, "n2 was never given the group")
+
+
+async def score_falls_before_the_promotion(cluster: SimCluster) -> None:
+    """The target's agent learns of its grant and of its new score together."""
+    await begin(cluster)
+    to = "n3" if cluster.coordinator() == "n2" else "n2"
+    cluster.operate(MOVE, "group/a", to)
+    await until(cluster, lambda: bool(lines_since(cluster, 0, "instance_demoted")), "the demotion")
+    cluster.hang_agent(to)
+    await until(cluster, lambda: cluster.owner("a") == to, "the grant")
+    set_score(cluster, to, "-1")
+    cluster.world.slow_keys[cluster.keys.group("a")] = 1.0
+    await asyncio.sleep(0.1)
+    cluster.unhang_agent(to)
+    await until(cluster, lambda: place(cluster) not in (None, to), "another server is primary")
+    expect(f"promote {to}" not in actions(cluster), f"{to} is not promoted: {actions(cluster)}")
+
+
+async def server_stands_still_before_its_promotion(cluster: SimCluster) -> None:
+    """It is confirmed off by mistake, and wakes between the notification and the promotion."""
+    await begin(cluster)
+    await succeed(cluster, MOVE, "group/b", "n3")
+    cluster.world.excuse("proof_before_takeover")  # the replica on n2 outlives the confirmation
+    cluster.world.database.action_s["notify"] = 0.5
+    cluster.world.hosts["n2"].bmc, cluster.world.answering = "dead", False
+    cluster.operate(MOVE, "group/a", "n2")
+    await until_action(cluster, "n2", "pre-promote")
+    cluster.freeze("n2")
+    await asyncio.sleep(12.0)
+    await ask(cluster, OperationKind.CONFIRM_FENCE, "server/n2", boot_id="n2-boot-1")
+    await until(cluster, lambda: place(cluster) not in (None, "n2"), "another server is primary")
+    cluster.unfreeze("n2")
+    await asyncio.sleep(8.0)
+    expect("promote n2" not in actions(cluster), f"n2 is not promoted: {actions(cluster)}")
+
+
+async def agents_die_in_a_change(cluster: SimCluster) -> None:
+    """The acting agent dies during the demotion, and the next one during the promotion."""
+    await begin(cluster)
+    cluster.world.database.action_s |= {"demote": 3.0, "promote": 3.0}
+    cluster.operate(MOVE, "group/a", "n2")
+    for server, action in (("n1", "demote"), ("n2", "promote")):
+        await until_action(cluster, server, action)
+        cluster.crash_agent(server)
+    await reach(cluster, "RPR", "n2")
+
+
+async def coordinator_dies_in_a_change(cluster: SimCluster) -> None:
+    await begin(cluster)
+    cluster.world.database.action_s["notify"] = 0.5
+    leader = cluster.coordinator() or ""
+    source, target = (name for name in cluster.names if name != leader)
+    if source != "n1":
+        await succeed(cluster, MOVE, to=source)
+    cluster.world.database.actions.clear()
+    cluster.operate(MOVE, "group/a", target)
+    await until_action(cluster, leader, "pre-demote")
+    cluster.set_power(leader, False)
+    await until(cluster, lambda: place(cluster) == target, "the move ends")
+    cluster.set_power(leader, True)
+    await until(cluster, cluster.is_converged, "all runs")
+
+
+async def store_is_away(cluster: SimCluster) -> None:
+    await begin(cluster)
+    cluster.world.store_stall_until = cluster.loop.now + 20.0
+    await stays(cluster, lambda: (roles(cluster), actions(cluster)), "every role", 35.0)
+
+
+async def all_lose_power(cluster: SimCluster) -> None:
+    """All start as replicas. The last one has the best score, and is waited for."""
+    await begin(cluster)
+    for name in cluster.names:
+        cluster.set_power(name, False)
+    cluster.world.database.scores["n3"] = "100"
+    await asyncio.sleep(15.0)
+    cluster.world.hosts["n3"].slow_drivers_s = 3.0
+    power_on(cluster)
+    await reach(cluster, "RRP", "n3", within_s=45.0)
+
+
+STORIES = (
+    (server_of_the_primary_dies, ROLES),
+    (server_of_the_primary_dies_with_its_bmc, ROLES),
+    (primary_dies_until_it_has_no_restarts, ROLES),
+    (replicas_die, ROLES),
+    (primary_is_isolated, DECEIVED),
+    (primary_is_isolated_for_a_moment, ROLES),
+    (primary_must_stop_without_the_store, STOPPING),
+    (promote_hangs, ROLES),
+    (promote_completes_late, ROLES),
+    (demote_hangs, ROLES),
+    (primary_can_be_neither_demoted_nor_stopped, ROLES),
+    (notification_hangs, ROLES),
+    (agent_of_a_replica_hangs_in_a_change, ROLES),
+    (agent_refuses_a_promotion, ROLES),
+    (replica_is_promoted_by_hand, ROLES),
+    (primary_is_demoted_by_hand, ROLES),
+    (running_primary_is_adopted, ROLES),
+    (two_primaries_are_found, ROLES),
+    (no_score_is_positive, ROLES),
+    (score_of_the_owner_turns_negative, ROLES),
+    (score_falls_while_the_grant_travels, ROLES),
+    (score_falls_before_the_promotion, ROLES),
+    (server_stands_still_before_its_promotion, ROLES),
+    (agents_die_in_a_change, ROLES),
+    (coordinator_dies_in_a_change, ROLES),
+    (store_is_away, ROLES),
+    (all_lose_power, ROLES),
+)

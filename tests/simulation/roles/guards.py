@@ -1,0 +1,127 @@
+"""The guards of roles, each with the way to switch it off, and the story that needs it."""
+
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from reconciler.decide.ownership import instance_needs, plan
+from reconciler.decide.records import Cause
+from reconciler.decide.roles import instances
+from reconciler.decide.snapshot import Snapshot
+from reconciler.loops import group_slots, instance, role_drivers
+from reconciler.loops.roles import Roles
+from reconciler.loops.start_order import levels
+from reconciler.ports.driver import Observation, ResourceState
+from tests.simulation.roles import failures, operations
+from tests.simulation.roles.steps import ROLES
+
+Patch = pytest.MonkeyPatch
+
+
+def no_grant_for_a_promotion(patch: Patch) -> None:
+    """Only the group's owner promotes its `primary-replica` instance, whatever the scores say."""
+    patch.setattr(instance, "ALL_PRIMARY", "primary-replica")
+
+
+def no_permit_for_a_promotion(patch: Patch) -> None:
+    """The group's permit is checked again after the notifications, right before the promotion."""
+    promote = instance.Instance.promote
+    patch.setattr(instance.Instance, "promote", lambda self, _: promote(self, self._always()))
+
+
+def no_confirmed_demotion(patch: Patch) -> None:
+    """A group is released only when the monitor says replica, or the instance was stopped."""
+    demote = instance.Instance.demote
+
+    async def believed(self: instance.Instance, intent: Any) -> bool:
+        await demote(self, intent)
+        return True
+
+    patch.setattr(instance.Instance, "demote", believed)
+    patch.setattr(role_drivers.RoleDriver, "observe", _believing(role_drivers.RoleDriver.observe))
+
+
+def _believing(observe: Any) -> Any:
+    async def observed(self: role_drivers.RoleDriver) -> Any:
+        found = await observe(self)
+        return found if self._is_promoted else Observation(ResourceState.INACTIVE)
+
+    return observed
+
+
+def no_stop_after_a_failed_promotion(patch: Patch) -> None:
+    """An instance whose promotion timed out is stopped, because it may still become primary."""
+    patch.setattr(instance.Instance, "restart", lambda *_, **__: None)
+    unsure = property(lambda _: False, lambda *_: None)
+    patch.setattr(instance.Instance, "_may_be_promoting", unsure, raising=False)
+
+
+def no_primary_on_the_kill_list(patch: Patch) -> None:
+    """The heartbeat daemon freezes and kills a primary with its group."""
+    patch.setattr(Roles, "promoted_in", lambda *_: "")
+
+
+def no_demotion_of_a_usurper(patch: Patch) -> None:
+    """An instance that is primary without the group's grant is demoted."""
+    patch.setattr(instance, "_is_usurped", lambda *_: False)
+
+
+def no_adoption_of_a_primary(patch: Patch) -> None:
+    """A primary that ran before the cluster managed it is kept."""
+    patch.setattr(instance, "_is_usurped", lambda *_: True)
+
+
+def no_compare_of_scores(patch: Patch) -> None:
+    """A grant compares the records that made its server eligible."""
+
+    def none(*_: object) -> Iterator[tuple[str, int]]:
+        yield from ()
+
+    patch.setattr("reconciler.decide.ownership.case.eligibility_keys", none)
+
+
+def no_last_look_at_the_score(patch: Patch) -> None:
+    """The score is checked again right before the promotion."""
+    patch.setattr(role_drivers, "why_unpromotable", lambda *_: None)
+
+
+def no_exclusion_by_score(patch: Patch) -> None:
+    """A server with a missing or negative score is not given the group."""
+    patch.setattr(instances, "why_unpromotable", lambda *_: None)
+
+
+def no_rest_for_a_healthy_primary(patch: Patch) -> None:
+    """Scores choose among candidates; a higher one moves no healthy primary."""
+
+    def points(snapshot: Snapshot, group: str, server: str) -> float:
+        return instances.score(snapshot, group, server) or 0.0
+
+    def eager(case: Any, record: Any) -> Any:
+        found = {s: points(case.snapshot, case.name, s) for s in case.snapshot.specs.servers}
+        if max(found.values()) > found[record.owner]:
+            return Cause("another score is higher")
+        return instance_needs.unsuitable_owner(case, record)
+
+    patch.setattr(plan, "unsuitable_owner", eager)
+
+
+def no_address_after_the_demotion(patch: Patch) -> None:
+    """Addresses stop after the demotion, because replicas may stream through them."""
+    patch.setattr(group_slots, "stop_levels", lambda found: list(reversed(levels(found))))
+
+
+GUARDS = (
+    (no_grant_for_a_promotion, operations.move_is_a_switchover, ROLES),
+    (no_permit_for_a_promotion, failures.server_stands_still_before_its_promotion, ROLES),
+    (no_confirmed_demotion, failures.demote_hangs, ROLES),
+    (no_stop_after_a_failed_promotion, failures.promote_completes_late, ROLES),
+    (no_primary_on_the_kill_list, failures.primary_must_stop_without_the_store, failures.STOPPING),
+    (no_demotion_of_a_usurper, failures.replica_is_promoted_by_hand, ROLES),
+    (no_adoption_of_a_primary, failures.running_primary_is_adopted, ROLES),
+    (no_compare_of_scores, failures.score_falls_while_the_grant_travels, ROLES),
+    (no_last_look_at_the_score, failures.score_falls_before_the_promotion, ROLES),
+    (no_exclusion_by_score, operations.move_to_a_server_without_a_score, ROLES),
+    (no_rest_for_a_healthy_primary, operations.higher_score_moves_nothing, ROLES),
+    (no_address_after_the_demotion, operations.move_is_a_switchover, ROLES),
+)

@@ -1,0 +1,42 @@
+"""Instances and their roles, on the real loops in virtual time."""
+
+import pytest
+
+from tests.simulation.roles import failures, operations
+from tests.support.simulator.chaos import run_seed
+from tests.support.simulator.play import Story, play
+from tests.support.simulator.variants import Variant
+
+QUICK = (
+    operations.move_is_a_switchover,
+    operations.address_follows_healthy_instances,
+    operations.resource_is_deleted,
+    failures.server_of_the_primary_dies,
+    failures.primary_is_isolated,
+    failures.promote_completes_late,
+    failures.two_primaries_are_found,
+)
+CASES = [
+    pytest.param(
+        story,
+        variant,
+        seed,
+        id=f"{story.__name__}-{variant.runs}-{seed}",
+        marks=() if story in QUICK and seed == 1 else pytest.mark.long,
+    )
+    for story, variant in (*operations.STORIES, *failures.STORIES)
+    for seed in (1, 2)
+]
+
+
+@pytest.mark.parametrize(("story", "variant", "seed"), CASES)
+def test_story(story: Story, variant: Variant, seed: int) -> None:
+    outcome = play(seed, story, variant=variant)
+    assert outcome.violation is None, "\n".join((*outcome.trace[-60:], outcome.violation or ""))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(10))
+def test_every_promise_is_kept_under_chaos(seed: int) -> None:
+    """Replay one with `python -m tests.simulation --roles --size 3 --seed N --trace`."""
+    assert run_seed(seed, 3, roles=True).violation is None

@@ -1,0 +1,29 @@
+"""How the resource agent of the simulated resource `pg` behaves; stories change it."""
+
+from dataclasses import dataclass, field
+
+from reconciler.decide.roles.changes import Notice
+
+GROUP, NAME = "a", "pg"
+BROKEN = "broken"
+"""The version of the spec with which no instance starts."""
+
+
+@dataclass(slots=True)
+class Database:
+    """`scores`: what the monitor sets on each server, None for no score; the default is 10.
+
+    `positions`: how much data each server has. Like PAF, the agent refuses a promotion while a
+    running replica has more, and gives that one the highest score. `hangs`: the (server, action)
+    pairs that time out. `late_s`: on these servers a promotion times out, and the database
+    completes it so long after its beginning. `action_s`: the duration of an action, if it is slow.
+    `actions` records (server, action, notice) at the beginning of each.
+    """
+
+    scores: dict[str, str | None] = field(default_factory=dict)
+    positions: dict[str, int] = field(default_factory=dict)
+    hangs: set[tuple[str, str]] = field(default_factory=set)
+    late_s: dict[str, float] = field(default_factory=dict)
+    action_s: dict[str, float] = field(default_factory=dict)
+    notifies: bool = True
+    actions: list[tuple[str, str, Notice | None]] = field(default_factory=list)

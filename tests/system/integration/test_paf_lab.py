@@ -1,0 +1,120 @@
+"""The example of PostgreSQL's streaming replication, with the unmodified agent of PAF."""
+
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.support.lab.lab_under_test import (
+    SOURCE,
+    LabUnderTest,
+    clusterctl,
+    eventually,
+    needs_lab,
+)
+
+AGENT = Path("/usr/lib/ocf/resource.d/heartbeat/pgsqlms")
+PROGRAMS = Path("/usr/lib/postgresql/15/bin")
+pytestmark = [
+    *needs_lab,
+    pytest.mark.long,
+    pytest.mark.skipif(
+        not (AGENT.exists() and PROGRAMS.exists()),
+        reason="needs resource-agents-paf, postgresql-15",
+    ),
+]
+
+EXAMPLE = SOURCE / "examples/26-postgres-replication"
+SERVERS = ("n1", "n2", "n3")
+ADDRESS = "10.77.2.127"
+DATA = "/run/pg/data"  # a lab's server loses it when it crashes
+WAIT_S = 180.0
+WRITER = f"""i=0; while [ ! -e /srv/enough ]; do i=$((i + 1))
+PGCONNECT_TIMEOUT=2 timeout -s KILL 10 {PROGRAMS}/psql -qh {ADDRESS} -U postgres \\
+  -c "insert into t values ($i)" && echo $i >>/srv/acknowledged; sleep 0.2; done"""
+
+
+@pytest.fixture
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabUnderTest]:
+    shown = [("events", "--since", "10m"), ("status",)]
+    directory = tmp_path_factory.mktemp("paf") / "d"
+    with LabUnderTest.running(directory, "--servers", "3", shown=shown) as made:
+        yield made
+
+
+def prepare(lab: LabUnderTest, server: str, *words: str) -> None:
+    lab.output(server, "install", "-d", "-o", "postgres", "/run/pg")
+    lab.output(server, "install", "-m", "755", "/srv/prepare.sh", "/run/pg")
+    as_postgres(lab, server, "/run/pg/prepare.sh", *words)
+
+
+def as_postgres(lab: LabUnderTest, server: str, *argv: str) -> None:
+    user = ("setpriv", "--reuid", "postgres", "--regid", "postgres", "--clear-groups")
+    lab.output(server, *user, "env", f"PGDATA={DATA}", *argv)
+
+
+def sql(lab: LabUnderTest, host: str, query: str) -> list[str]:
+    psql = (f"{PROGRAMS}/psql", "-h", host, "-U", "postgres", "-Atc", query)
+    return lab.run("client", "env", "PGCONNECT_TIMEOUT=2", *psql)[1].split()
+
+
+def roles(lab: LabUnderTest) -> str:
+    """Return one letter for each server: P for a primary, R for a replica, - for no answer."""
+    found = (sql(lab, name, "select pg_is_in_recovery()") for name in SERVERS)
+    return "".join({"f": "P", "t": "R"}[one[0]] if one else "-" for one in found)
+
+
+def acknowledged(lab: LabUnderTest) -> set[str]:
+    return set((lab.directory / "shared/acknowledged").read_text().split())
+
+
+def serves_all_writes(lab: LabUnderTest) -> None:
+    before = len(acknowledged(lab))
+    eventually(lambda: len(acknowledged(lab)) > before + 3, "commits are acknowledged", WAIT_S)
+    assert acknowledged(lab) <= set(sql(lab, ADDRESS, "select i from t"))
+
+
+def has_replicas(lab: LabUnderTest, count: int) -> None:
+    query = "select application_name from pg_stat_replication where state = 'streaming'"
+    eventually(lambda: len(sql(lab, ADDRESS, query)) == count, "the replicas follow", WAIT_S)
+
+
+def test_no_commit_is_lost_in_a_switchover_a_recovery_or_a_crash(lab: LabUnderTest) -> None:
+    shared = lab.directory / "shared"
+    shutil.copy(EXAMPLE / "prepare.sh", shared)
+    (shared / "acknowledged").touch()
+    specs = (EXAMPLE / "pg.yaml").read_text().replace("/var/lib/postgresql/replicated", DATA)
+    (shared / "pg.yaml").write_text(specs)
+    prepare(lab, "n2", "first")
+    for name in ("n1", "n3"):
+        prepare(lab, name, "copy", "n2")
+    as_postgres(lab, "n2", f"{PROGRAMS}/pg_ctl", "stop")
+
+    clusterctl("apply", "-f", str(shared / "pg.yaml"), "--no-wait")
+    eventually(lambda: roles(lab) == "RPR", "the former primary is promoted", WAIT_S)
+    has_replicas(lab, 2)
+    sql(lab, ADDRESS, "create table t (i integer)")
+    lab.output("client", "sh", "-c", 'setsid -f sh -c "$0" >/dev/null 2>&1 </dev/null', WRITER)
+    serves_all_writes(lab)
+
+    move = ("move", "pg", "--to", "n1")
+    eventually(lambda: clusterctl(*move, check=False).returncode == 0, "a switchover", WAIT_S)
+    assert roles(lab) == "PRR"
+    serves_all_writes(lab)
+    has_replicas(lab, 2)
+
+    lab.output("n1", "pkill", "-KILL", "-u", "postgres")
+    serves_all_writes(lab)
+    has_replicas(lab, 2)
+    assert roles(lab) == "PRR"
+
+    lab.lab("crash", "n1")
+    serves_all_writes(lab)
+    assert sorted(roles(lab)) == ["-", "P", "R"]
+    clusterctl("wait", "server/n1", "--for", "online", "--timeout", "120s")
+    prepare(lab, "n1", "copy", ADDRESS)
+    clusterctl("clear", "group/pg")
+    has_replicas(lab, 2)
+    serves_all_writes(lab)
+    (shared / "enough").touch()
