@@ -21,7 +21,7 @@ DEADLINE_S = 240.0
 """For every wait. It is far above any normal duration, and below a pause or backoff of minutes."""
 STEADY_WRITES = 5
 PAIR = ("n1", "n2")
-"""The servers that run groups. A third one, if the lab has it, only votes."""
+"""The servers that run groups. A third one, if the lab has it, only votes, except for some rows."""
 _RUN_EACH = """
 import json, sys
 for words in json.loads(sys.argv[1]):
@@ -36,7 +36,7 @@ class Failed(Exception):
 
 
 def other(server: str) -> str:
-    return PAIR[1 - PAIR.index(server)]
+    return PAIR[1] if server == PAIR[0] else PAIR[0]
 
 
 class Cluster:
@@ -66,6 +66,9 @@ class Cluster:
 
     def group(self, row: Row) -> str:
         return row.name + self.suffix
+
+    def servers_of(self, row: Row) -> Sequence[str]:
+        return self.servers if row.on_all_servers else PAIR
 
     def say(self, text: str) -> None:
         print(f"{time.strftime('%T')} {time.monotonic() - self._began:4.0f}s {text}", flush=True)

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from tests.support.lab.lab_under_test import SOURCE, LabUnderTest
-from tests.system.acceptance.cluster import PAIR, Cluster
+from tests.system.acceptance.cluster import Cluster
 from tests.system.acceptance.evidence import Write
 from tests.system.acceptance.programs import ledger
 from tests.system.acceptance.rows.row import EXISTING, Row
@@ -61,21 +61,28 @@ def _install(cluster: Cluster) -> None:
         shutil.copytree(SOURCE / part, cluster.shared / "tree" / part)
     for package in ("tests", "tests/system", "tests/support"):
         (cluster.shared / "tree" / package / "__init__.py").touch()
-    for server in PAIR:
-        steps = [row.install for row in cluster.rows]
+    for server in cluster.servers:
+        rows = [row for row in cluster.rows if server in cluster.servers_of(row)]
+        steps = [_with_servers(cluster, row, row.install) for row in rows]
         cluster.shell(server, "\n".join([*steps, "systemctl daemon-reload"]))
     for row in cluster.rows:
         if row.build:
             row.build(cluster.shared)
         if row.before:
             cluster.shell(*row.before)
-        cluster.specs[row.name] = _create(cluster, row) + row.more_specs
+        more = _with_servers(cluster, row, row.more_specs)
+        cluster.specs[row.name] = _create(cluster, row) + more
+
+
+def _with_servers(cluster: Cluster, row: Row, text: str) -> str:
+    return text.replace("@SERVERS@", " ".join(cluster.servers_of(row)))
 
 
 def _create(cluster: Cluster, row: Row) -> str:
     if not row.recipe:
         return ""
-    options = ["--address", f"{row.address}/24", *(f"--server={name}" for name in PAIR)]
+    options = ["--address", f"{row.address}/24"]
+    options += [f"--server={name}" for name in cluster.servers_of(row)]
     if row.mirror_mib:
         options += ["--size", f"{row.mirror_mib}MiB", "--mirror-port", str(7700 + row.host)]
     return cluster.ctl("create", *row.recipe, row.name, *options).stdout

@@ -50,8 +50,17 @@ def shutdowns(server: str, history: Iterable[dict[str, Any]]) -> Iterator[Shutdo
 
 
 def scan(lab: plan.Plan, rows: Sequence[str]) -> set[tuple[str, str, str]]:
-    """Return the row, server and pid of each process of a workload."""
-    return pids_of(lab, "|".join(f"(?P<{row}>{ROWS[row].process})" for row in rows))
+    """Return the row, server and pid of each process of a workload, without replicas."""
+    found = pids_of(lab, "|".join(f"(?P<{row}>{ROWS[row].process})" for row in rows))
+    return {(row, server, pid) for row, server, pid in found if _is_primary(row, pid)}
+
+
+def _is_primary(row: str, pid: str) -> bool:
+    ask = ROWS[row].is_primary
+    try:
+        return ask is None or ask(Path("/proc", pid))
+    except OSError:
+        return False  # the process has ended, or does not serve yet
 
 
 def _watch_processes(lab: plan.Plan, log: Log, rows: Sequence[str]) -> None:

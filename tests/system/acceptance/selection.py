@@ -1,7 +1,7 @@
 """What `make acceptance` runs."""
 
 from tests.system.acceptance.columns import COLUMNS
-from tests.system.acceptance.rows import MIRRORED, SERVICES
+from tests.system.acceptance.rows import LABS, MIRRORED, SERVICES
 from tests.system.acceptance.scenario import UPGRADE, Scenario
 from tests.system.acceptance.site_columns import SITE_COLUMNS
 
@@ -16,9 +16,8 @@ ROLLING_UPGRADE = Scenario(
 # On default settings, with rows that have a floating address.
 SITE = Scenario("site", ("postgres", "program"), tuple(SITE_COLUMNS))
 
-TABLE = (
-    Scenario("mirrored", _MIRRORED, tuple(COLUMNS)),
-    Scenario("services", _SERVICES, tuple(COLUMNS)),
+TABLE = tuple(
+    Scenario(name, tuple(row.name for row in rows), tuple(COLUMNS)) for name, rows in LABS.items()
 )
 
 # Without a history, because the fence drills already take a minute.
@@ -30,7 +29,7 @@ PAIR = Scenario(
     history=False,
 )
 
-# Each row and each column at least once. Every row also meets a crash, as part of its history.
+# Each recipe and each column at least once. Every row also meets a crash, as part of its history.
 DEFAULT = (
     Scenario(
         "mirrored",

@@ -13,7 +13,7 @@ from tests.system.acceptance.cluster import Cluster
 from tests.system.acceptance.columns import COLUMNS
 from tests.system.acceptance.jobs import Job, run_all
 from tests.system.acceptance.pair_columns import PAIR_COLUMNS
-from tests.system.acceptance.rows import ROWS
+from tests.system.acceptance.rows import MIRRORED, ROWS, SERVICES
 from tests.system.acceptance.scenario import random_steps
 from tests.system.acceptance.selection import DEFAULT, TABLE
 from tests.system.acceptance.site_columns import SITE_COLUMNS
@@ -29,8 +29,8 @@ def test_all_rows_fit_into_one_lab() -> None:
     assert all(name.isalnum() for name in ROWS)
 
 
-def test_the_default_covers_each_row_and_each_column() -> None:
-    assert {row for lab in DEFAULT for row in lab.rows} == set(ROWS)
+def test_the_default_covers_each_row_without_instances_and_each_column() -> None:
+    assert {row for lab in DEFAULT for row in lab.rows} >= {r.name for r in (*MIRRORED, *SERVICES)}
     assert {column for lab in DEFAULT for column in lab.columns} == set(COLUMNS)
 
 

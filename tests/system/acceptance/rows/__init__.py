@@ -1,6 +1,15 @@
 """The rows of the table: workloads as users get them."""
 
+from itertools import chain
+
+from tests.system.acceptance.rows.instances import INSTANCES
 from tests.system.acceptance.rows.mirrored import MIRRORED
 from tests.system.acceptance.rows.services import SERVICES
 
-ROWS = {row.name: row for row in (*MIRRORED, *SERVICES)}
+LABS = {
+    "mirrored": MIRRORED,
+    "services": SERVICES,
+    "instances": INSTANCES,
+}
+"""The rows that share a lab in the whole table."""
+ROWS = {row.name: row for row in chain(*LABS.values())}

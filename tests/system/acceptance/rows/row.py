@@ -12,7 +12,10 @@ EXISTING = range(1, 21)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Row:
-    """One workload. Scripts run under `sh -e`, and /srv is storage that all servers share."""
+    """One workload. Scripts run under `sh -e`, and /srv is storage that all servers share.
+
+    In `install` and `more_specs`, @SERVERS@ stands for the row's servers, as in `n1 n2`.
+    """
 
     name: str
     """One word. It names the group, and the names of its resources begin with it."""
@@ -22,6 +25,14 @@ class Row:
     protocol: type[Connection] = Http
     process: str
     """A regular expression for the start of the command line of the process that serves."""
+    is_primary: Callable[[Path], bool] | None = None
+    """For a row with instances: whether such a process, given as /proc/PID, is the primary.
+
+    The others are ignored. Its server's files are below `root` there. It is asked five times a
+    second, from outside the lab, and an `OSError` means no.
+    """
+    on_all_servers: bool = False
+    """Whether it is also installed on a third server, which otherwise only votes."""
     recipe: tuple[str, ...] = ()
     """The recipe of `clusterctl create` and its own options."""
     mirror_mib: int = 0
@@ -30,7 +41,7 @@ class Row:
     build: Callable[[Path], None] | None = None
     """Puts files into the shared storage."""
     install: str = ""
-    """The recipe's first steps, on both servers."""
+    """The recipe's first steps, on each of its servers."""
     before: tuple[str, str] | None = None
     """A node, and the script that creates the existing data there before the first `apply`."""
     after: str = ""
@@ -45,6 +56,11 @@ class Row:
     @property
     def address(self) -> str:
         return f"10.77.2.{self.host}"
+
+
+def holds_address(host: int) -> Callable[[Path], bool]:
+    """Return an `is_primary` for rows whose instances all serve: only the address is exclusive."""
+    return lambda process: f"-- 10.77.2.{host}\n" in (process / "net/fib_trie").read_text()
 
 
 def write_file(path: str, text: str) -> str:

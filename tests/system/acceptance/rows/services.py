@@ -7,16 +7,22 @@ from tests.system.acceptance.rows.row import EXISTING, Row, reconfigure, write_f
 _NUMBERS = f"{EXISTING[0]} {EXISTING[-1]}"
 
 
-def _ledger(name: str, port: int) -> str:
+def ledger_command(name: str, port: int) -> str:
     return f"{sys.executable} -S /srv/ledger.py {name} {port} /srv/{name}/numbers"
 
 
-def _process(name: str) -> str:
+def ledger_process(name: str) -> str:
     return rf"\S+ -S /srv/ledger\.py {name} "
 
 
-def _numbers(name: str) -> str:
+def existing_numbers(name: str) -> str:
     return f"mkdir /srv/{name}; seq -f '\"%g\"' {_NUMBERS} >/srv/{name}/numbers\n"
+
+
+def backend(name: str, port: int) -> tuple[str, str]:
+    """Return a `before` that starts a service outside the cluster."""
+    start = f"setsid -f {ledger_command(name, port)} >/dev/null 2>&1"
+    return "client", existing_numbers(name) + start
 
 
 def _unit(name: str, text: str) -> str:
@@ -61,10 +67,7 @@ HAPROXY = Row(
     process="/usr/sbin/haproxy -Ws",
     recipe=("haproxy", "--port", "8122"),
     install=write_file("/etc/haproxy/haproxy.cfg", _HAPROXY_SETTINGS),
-    before=(
-        "client",
-        f"{_numbers('backend')} setsid -f {_ledger('backend', 8122)} >/dev/null 2>&1",
-    ),
+    before=backend("backend", 8122),
     upgrade=reconfigure("haproxy"),
     by_hand=("systemctl restart haproxy", ""),
 )
@@ -73,10 +76,12 @@ GROUP = Row(
     name="group",
     host=123,
     port=8123,
-    process=_process("group"),
+    process=ledger_process("group"),
     recipe=("group", "--service", "ledger"),
-    install=_unit("ledger", f"[Service]\nExecStart={_ledger('group', 8123)}\nRestart=on-failure"),
-    before=("n1", _numbers("group")),
+    install=_unit(
+        "ledger", f"[Service]\nExecStart={ledger_command('group', 8123)}\nRestart=on-failure"
+    ),
+    before=("n1", existing_numbers("group")),
     upgrade="systemctl daemon-reload; deb-systemd-invoke try-restart ledger.service",
     by_hand=_switch_over("ledger"),
 )
@@ -85,21 +90,21 @@ PROGRAM = Row(
     name="program",
     host=124,
     port=8124,
-    process=_process("program"),
-    recipe=("program", "--command", _ledger("program", 8124), "--port", "8124"),
-    before=("n1", _numbers("program")),
+    process=ledger_process("program"),
+    recipe=("program", "--command", ledger_command("program", 8124), "--port", "8124"),
+    before=("n1", existing_numbers("program")),
     by_hand=("fuser --kill -TERM 8124/tcp", ""),
 )
 
 _DAEMON = "start-stop-daemon --oknodo --pidfile /run/ledger.pid"
 _START = f"{_DAEMON} --start --background --make-pidfile --startas /usr/bin/env -- "
-_START += _ledger("script", 8125)
+_START += ledger_command("script", 8125)
 _STOP = f"{_DAEMON} --stop --retry 30 --remove-pidfile"
 SCRIPT = Row(
     name="script",
     host=125,
     port=8125,
-    process=_process("script"),
+    process=ledger_process("script"),
     recipe=(
         "script",
         "--start",
@@ -109,7 +114,7 @@ SCRIPT = Row(
         "--status",
         f"{_DAEMON} --status || exit 3",
     ),
-    before=("n1", _numbers("script")),
+    before=("n1", existing_numbers("script")),
     by_hand=(_STOP, _START),
 )
 
@@ -127,17 +132,17 @@ _MEMBER_UNIT = f"""
 PartOf=umbrella.service
 Before=umbrella.service
 [Service]
-ExecStart={_ledger("umbrella", 8126)}
+ExecStart={ledger_command("umbrella", 8126)}
 ExecStop=/bin/sleep 5
 """
 UMBRELLA = Row(
     name="umbrella",
     host=126,
     port=8126,
-    process=_process("umbrella"),
+    process=ledger_process("umbrella"),
     recipe=("group", "--service", "umbrella"),
     install=_unit("umbrella", _UMBRELLA_UNIT) + _unit("umbrella@", _MEMBER_UNIT),
-    before=("n1", _numbers("umbrella")),
+    before=("n1", existing_numbers("umbrella")),
     upgrade="systemctl daemon-reload; deb-systemd-invoke try-restart umbrella.service",
     by_hand=_switch_over("umbrella@main"),
 )
@@ -185,11 +190,11 @@ OCF = Row(
     name="ocf",
     host=127,
     port=8127,
-    process=_process("ocf"),
+    process=ledger_process("ocf"),
     more_specs=_OCF_GROUP + "".join(map(_ocf_resource, _AGENTS)),
     # `anything` uses `su -`, and the .bashrc that the server inherits from this machine may block.
     install="mkdir -p /mnt/ocf; usermod --shell /bin/sh root",
-    before=("n1", _numbers("ocf")),
+    before=("n1", existing_numbers("ocf")),
     upgrade=reconfigure("resource-agents"),
     by_hand=(
         "".join(_call_agent(agent, "stop") for agent in reversed(_AGENTS)),
