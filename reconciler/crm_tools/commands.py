@@ -108,6 +108,7 @@ class ClusterView:
 
     `attributes` are keyed by server (or `CLUSTER`) and name. `owners` are the servers on which
     resources run. `instances` has the role on each server of the resources that run everywhere.
+    `unclean` servers are lost, and not proven to have stopped their resources.
     """
 
     me: str
@@ -117,6 +118,7 @@ class ClusterView:
     attributes: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     owners: Mapping[str, str] = field(default_factory=dict)
     instances: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    unclean: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,7 +177,7 @@ def _crm_attribute(call: Call, options: Mapping[str, str], view: ClusterView) ->
     where = options.get("N", view.me)
     # A lifetime without a server means this server; with neither, the attribute is cluster-wide.
     of_server = {"N", "l", "z"} & set(options) or options.get("t") in ("nodes", "status")
-    kept = options.get("l", "forever") == "forever"
+    kept = options.get("l", "reboot" if options.get("t") == "status" else "forever") == "forever"
     scope = "status" if not kept else "nodes"
     if not of_server:
         where, scope = CLUSTER, "crm_config"
@@ -249,6 +251,9 @@ def _crm_resource(call: Call, options: Mapping[str, str], view: ClusterView) -> 
     resource = options.get("r") or call.resource
     if "B" in options and (resource, options.get("N", view.me)) == (call.resource, view.me):
         return Answer(fails=True)
+    if "B" in options:
+        text = f"{call.tool}: an agent can ban only its own instance; see clusterctl move\n"
+        return Answer(UNIMPLEMENTED, errors=text)
     if "m" in options and "g" in options and resource == call.resource:
         value = call.meta.get(options["g"].replace("-", "_"))
         return _nothing(call, options["g"]) if value is None else Answer(output=f"{value}\n")
@@ -278,7 +283,8 @@ def _crm_mon(call: Call, options: Mapping[str, str], view: ClusterView) -> Answe
         text = f"{call.tool}: only XML is supported; use clusterctl status\n"
         return Answer(UNIMPLEMENTED, errors=text)
     single = {name: {server: "started"} for name, server in view.owners.items()}
-    return Answer(output=status_xml(view.servers, view.online, {**single, **view.instances}))
+    roles = {**single, **view.instances}
+    return Answer(output=status_xml(view.servers, view.online, view.unclean, roles))
 
 
 def _cibadmin(call: Call, options: Mapping[str, str], _: ClusterView) -> Answer:

@@ -15,14 +15,18 @@ _HEALTHY = (
 
 
 def status_xml(
-    servers: Sequence[str], online: Sequence[str], instances: Mapping[str, Mapping[str, str]]
+    servers: Sequence[str],
+    online: Sequence[str],
+    unclean: Sequence[str],
+    instances: Mapping[str, Mapping[str, str]],
 ) -> str:
     """Return the XML. `instances` maps each resource to its role on each server where it runs."""
     ids = {name: number for number, name in enumerate(servers, start=1)}
     lines = ['<pacemaker-result api-version="2.25" request="crm_mon">', "  <nodes>"]
     for name in servers:
         state = f'online="{str(name in online).lower()}" standby="false" standby_onfail="false"'
-        rest = 'maintenance="false" pending="false" unclean="false" shutdown="false" type="member"'
+        state += f' maintenance="false" pending="false" unclean="{str(name in unclean).lower()}"'
+        rest = 'shutdown="false" type="member"'
         lines.append(f'    <node name={quoteattr(name)} id="{ids[name]}" {state} {rest}/>')
     lines += ["  </nodes>", "  <resources>"]
     for resource, roles in instances.items():

@@ -19,8 +19,8 @@ from reconciler.crm_tools.commands import (
     answer,
 )
 from reconciler.decide.records.agent_metadata import Attributes
-from reconciler.decide.roles.tools import instance_roles, right_to_write
-from reconciler.decide.servers.membership import Standing, hears_majority, standing
+from reconciler.decide.roles.tools import instance_roles, is_member, is_unclean, right_to_write
+from reconciler.decide.servers.membership import hears_majority
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.owned_records import TIMEOUT_S, NotRead, read_record
 from reconciler.loops.state import AgentState
@@ -124,7 +124,8 @@ def view_of(snapshot: Snapshot) -> ClusterView:
     return ClusterView(
         me=snapshot.me,
         servers=servers,
-        online=tuple(s for s in servers if standing(snapshot, s) is Standing.ONLINE),
+        online=tuple(s for s in servers if is_member(snapshot, s)),
+        unclean=tuple(s for s in servers if is_unclean(snapshot, s)),
         has_quorum=hears_majority(snapshot),
         attributes={
             place: stored.record.in_boot(_boot_of(snapshot, place))

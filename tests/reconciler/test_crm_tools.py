@@ -71,6 +71,7 @@ def test_what_agents_read(line: str, output: str) -> None:
         ("crm_attribute -n runs_ers -v 1 -l reboot", Change("n1", "runs_ers", "1", kept=False)),
         ("crm_attribute -N n1 -l forever --name a -v x", Change("n1", "a", "x", kept=True)),
         ("crm_attribute --type crm_config --name a -v x", Change(CLUSTER, "a", "x", kept=True)),
+        ("crm_attribute -t status -N n2 -n a -v 1", Change("n2", "a", "1", kept=False)),
         ("crm_attribute -p -v 5", Change("n1", "master-db", "5", kept=False)),
         ("crm_master -Q -v 100 -l reboot", Change("n1", "master-db", "100", kept=False)),
         ("crm_master -D -l reboot", Change("n1", "master-db", None, kept=False)),
@@ -95,9 +96,9 @@ def test_what_is_not_there_is_an_error_of_its_own() -> None:
     ("line", "words"),
     [
         ("crm_mon -1", "use clusterctl status"),
-        ("cibadmin -Q", "there is no CIB"),
+        ("cibadmin", "there is no CIB"),
         ("crm_node -R n2", "emulates only the options that OCF agents need"),
-        ("crm_resource -r vm --ban", "emulates only the options that OCF agents need"),
+        ("crm_resource -r vm --ban", "can ban only its own instance"),
         ("crm_resource -r vm -g target-role", "resource settings are not supported"),
     ],
 )

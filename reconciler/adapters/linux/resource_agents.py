@@ -238,6 +238,7 @@ class LinuxResourceAgents:
         environment = {
             "PATH": f"{tools}:{DEFAULT_PATH}",
             "LANG": "C.UTF-8",
+            "SHELL": "/bin/bash",  # the shell library calls crm_mon with it, in bash's syntax
             "OCF_ROOT": str(root),
             "OCF_RA_VERSION_MAJOR": "1",
             "OCF_RA_VERSION_MINOR": "1",

@@ -4,9 +4,52 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.records import Phase
 from reconciler.decide.records.roles import InstanceRole, Stage
 from reconciler.decide.roles.instances import status_of
-from reconciler.decide.servers.membership import proven_off
+from reconciler.decide.servers.membership import (
+    Standing,
+    owned_by,
+    proven_off,
+    session_of,
+    session_proven,
+    standing,
+    unreadable,
+)
+from reconciler.decide.servers.proofs import proof_of_stop
+from reconciler.decide.servers.store_life import in_doubt
 from reconciler.decide.snapshot import Snapshot
 from specs.instances import instance_name, plain_name
+
+_ROLE_AFTER = {"promote": InstanceRole.PRIMARY.value, "demote": InstanceRole.REPLICA.value}
+
+
+def is_member(snapshot: Snapshot, server: str) -> bool:
+    """Return whether agents see the server as online: its attributes count while it has a session.
+
+    Missed heartbeats do not end that. Agents lower the score of a stale replica only if it is
+    online, and it may be back a moment later.
+    """
+    return server == snapshot.me or session_of(snapshot, server) is not None
+
+
+def is_unclean(snapshot: Snapshot, server: str) -> bool:
+    """Return whether the server is lost, and nothing proves that its resources have stopped.
+
+    Agents take a lost server that is not unclean for one that is off, and go on without it.
+    """
+    found = standing(snapshot, server)
+    if server == snapshot.me or found in (Standing.ONLINE, Standing.SUSPECT):
+        return False
+    if not session_proven(snapshot):
+        return True  # it may have been given resources since the proofs that are known here
+    keys, specs = Keys(snapshot.specs.cluster.metadata.name), snapshot.specs
+    if unreadable(snapshot, keys.session(server), *map(keys.group, specs.groups)) is not None:
+        return True
+    if found is Standing.FENCED:
+        return False
+    instances = (instance_name(g, server) for g in specs.cloned if server in specs.servers_of(g))
+    if in_doubt(snapshot, server) or any(name not in snapshot.ownerships for name in instances):
+        return True  # it may run what the cluster has not started
+    owned = owned_by(snapshot).get(server, {}).values()
+    return any(proof_of_stop(snapshot, stored.record) is None for stored in owned)
 
 
 def instance_roles(snapshot: Snapshot) -> dict[str, dict[str, str]]:
@@ -21,9 +64,12 @@ def instance_roles(snapshot: Snapshot) -> dict[str, dict[str, str]]:
                     found[plain_name(one.name)][server] = one.role or "started"
         stored = snapshot.changes.get(group)
         change = stored.record if stored and cloned.promotable in found else None
-        if change and change.actor and change.stage is Stage.POST and change.operation == "promote":
-            # The notification arrives before the new primary's status.
-            found[cloned.promotable][change.actor] = InstanceRole.PRIMARY.value
+        if change and change.actor and change.stage is Stage.POST:
+            # The notification arrives before the status of the server that has acted.
+            if change.operation in _ROLE_AFTER:
+                found[cloned.promotable][change.actor] = _ROLE_AFTER[change.operation]
+            elif change.operation == "stop":
+                found[cloned.promotable].pop(change.actor, None)
     return found
 
 
