@@ -16,6 +16,7 @@ from tests.system.acceptance import selection
 from tests.system.acceptance.columns import COLUMNS
 from tests.system.acceptance.jobs import Job, pytest_job, run_all, scenario_job
 from tests.system.acceptance.pair_columns import NEED_THREE, PAIR_COLUMNS
+from tests.system.acceptance.role_columns import ROLE_COLUMNS
 from tests.system.acceptance.rolling_upgrade import RELEASE, has_release
 from tests.system.acceptance.rows import ROWS
 from tests.system.acceptance.scenario import Scenario
@@ -27,7 +28,7 @@ def parse(words: Sequence[str]) -> argparse.Namespace:
     add = parser.add_argument
     add("--table", action="store_true", help="the whole table")
     add("--row", nargs="+", action="extend", choices=ROWS, help="these rows, in one lab")
-    events = [*COLUMNS, *SITE_COLUMNS, *PAIR_COLUMNS]
+    events = [*COLUMNS, *SITE_COLUMNS, *PAIR_COLUMNS, *ROLE_COLUMNS]
     add("--column", nargs="+", action="extend", choices=events, help="these events, in order")
     add("--servers", type=int, choices=(2, 3), default=3, help="2 for a pair (default 3)")
     add("--minutes", type=float, default=0.0, help="random events for this long")
@@ -41,7 +42,16 @@ def parse(words: Sequence[str]) -> argparse.Namespace:
         parser.error("--minutes must be between 0 and 360; the disks of the rows hold no more")
     if options.servers != 2 and (own := sorted(PAIR_COLUMNS.keys() & set(options.column or ()))):
         parser.error(f"the column {own[0]} runs only on a pair; next: add --servers 2")
+    for column in sorted(ROLE_COLUMNS.keys() & set(options.column or ())):
+        able = [name for name, row in ROWS.items() if column in row.more_columns]
+        if not options.row or set(options.row) - set(able):
+            parser.error(f"the column {column} needs other rows; next: --row {' '.join(able)}")
     return options
+
+
+def _with_own_columns(lab: Scenario) -> Scenario:
+    own = (c for c in ROLE_COLUMNS if all(c in ROWS[name].more_columns for name in lab.rows))
+    return replace(lab, columns=[*own, *lab.columns])
 
 
 def on_a_pair(scenarios: Sequence[Scenario]) -> list[Scenario]:
@@ -70,6 +80,8 @@ def choose(options: argparse.Namespace) -> list[Job]:
             replace(lab, columns=columns, minutes=options.minutes, seed=options.seed)
             for lab in labs
         ]
+        if columns is every:
+            scenarios = list(map(_with_own_columns, scenarios))
         if options.table and not rows and not options.column:
             scenarios.append(selection.SITE)
         scenarios = on_a_pair(scenarios) if is_pair else scenarios

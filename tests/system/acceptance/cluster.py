@@ -52,6 +52,9 @@ class Cluster:
         self.specs: dict[str, str] = {}
         self.suffix = ""
         """What renames have added to the name of each row."""
+        self.event = ""
+        self.repaired: set[tuple[str, str]] = set()
+        """The rows and servers that the operator has repaired during this event."""
         self._began = time.monotonic()
         self.handed_over = 0.0
         """When `lab up` ended. The fence drills of a pair come before that."""
@@ -186,6 +189,19 @@ class Cluster:
                 self.check()
             time.sleep(0.5)
 
+    def repair(self) -> None:
+        """Be the operator of the rows that need one: act once on what `status` says."""
+        groups = {one["name"]: one for one in self.status()["groups"] if one["phase"] == "online"}
+        for row in self.rows:
+            repair, group = row.repair, self.group(row)
+            if repair is None or (repair.only_after and self.event not in repair.only_after):
+                continue
+            for one in groups.get(group, {}).get("instances", ()):
+                if repair.symptom in one["reason"] and (group, one["server"]) not in self.repaired:
+                    self.repaired.add((group, one["server"]))
+                    self.shell(one["server"], repair.script)
+                    self.ctl("clear", f"group/{group}")
+
     def serves(self) -> None:
         """Do nothing until every row takes writes and was read back; then ask the judge."""
         since, start = time.monotonic(), len(self.log.records())
@@ -193,6 +209,7 @@ class Cluster:
         waiting = {row.name for row in self.rows}
 
         def obstacles() -> list[str]:
+            self.repair()
             records = [record for record in self.log.records()[start:] if record.at >= since]
             samples, found = select(records, Running), []
             for name in sorted(waiting):
@@ -225,6 +242,7 @@ class Cluster:
         self.serves()
 
     def _degradations(self, since: float) -> list[str]:
+        self.repair()
         status = self.status()
         if status["at"] < since or "error" in status:
             return [f"no status {status.get('error', '')}"]
@@ -238,6 +256,14 @@ class Cluster:
             if boots.get(name) != self.boot_id(name)
         ]
         found += [f"{row.name} is not green" for row in self.rows if row.name not in green]
+        found += [
+            f"the replica of {group['name']} on {one['server']} has no score"
+            for row in self.rows
+            for group in status["groups"]
+            if row.repair and group["name"] == self.group(row)
+            for one in group.get("instances", ())
+            if (one["score"] or "-").startswith("-")
+        ]
         members = status["store"]["members"]
         found += [f"no store on {one['server']}" for one in members if not one["reachable"]]
         if self.servers == PAIR and status["pair"]["state"] != "protected":

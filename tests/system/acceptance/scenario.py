@@ -19,12 +19,14 @@ from tests.system.acceptance.cluster import PAIR, Cluster, Failed
 from tests.system.acceptance.columns import COLUMNS, HARMLESS, HISTORY
 from tests.system.acceptance.installation import running
 from tests.system.acceptance.pair_columns import PAIR_COLUMNS
+from tests.system.acceptance.role_columns import ROLE_COLUMNS
 from tests.system.acceptance.rolling_upgrade import rolling_upgrade, unpack_release
 from tests.system.acceptance.rows import ROWS
 from tests.system.acceptance.site_columns import SITE_COLUMNS
 
 UPGRADE = "rolling-upgrade"
-EVENTS = {**COLUMNS, **SITE_COLUMNS, **PAIR_COLUMNS, **HISTORY, UPGRADE: rolling_upgrade}
+EVENTS = {**COLUMNS, **SITE_COLUMNS, **PAIR_COLUMNS, **ROLE_COLUMNS, **HISTORY}
+EVENTS[UPGRADE] = rolling_upgrade
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,10 +86,16 @@ def _read_secondaries(cluster: Cluster) -> None:
 
 
 def _step(cluster: Cluster, event: str, server: str, gathered: Sequence[str]) -> None:
+    for row in cluster.rows:
+        if why := dict(row.skips).get(event):
+            print(f"SKIPPED {event} with {row.name}: {why}")
+            return
     cluster.say(f"{event} on {server}")
+    cluster.event, cluster.repaired = event, set()
     if elsewhere := [ROWS[name] for name in gathered if cluster.owner(ROWS[name]) != server]:
         cluster.move(elsewhere, server)
         cluster.settle()
+        cluster.repaired.clear()
     if event in HARMLESS:
         with cluster.undisturbed():
             EVENTS[event](cluster, server)

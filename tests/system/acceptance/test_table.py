@@ -39,6 +39,17 @@ def test_the_table_has_every_cell() -> None:
     assert cells == {(row, column) for row in ROWS for column in COLUMNS}
 
 
+def test_columns_for_roles_run_only_with_rows_that_name_them(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    labs = [json.loads(job.command[-1]) for job in choose(parse(["--table"]))]
+    killed = {row for lab in labs if "kill-primary" in lab["columns"] for row in lab["rows"]}
+    assert killed == {name for name, row in ROWS.items() if "kill-primary" in row.more_columns}
+    with pytest.raises(SystemExit):
+        parse(["--row", "postgres", "--column", "kill-primary"])
+    assert "next: --row paf" in capsys.readouterr().err
+
+
 def test_a_pair_gets_the_whole_table_but_what_needs_a_third_server(
     capsys: pytest.CaptureFixture[str],
 ) -> None:

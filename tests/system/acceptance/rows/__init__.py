@@ -4,12 +4,14 @@ from itertools import chain
 
 from tests.system.acceptance.rows.instances import INSTANCES
 from tests.system.acceptance.rows.mirrored import MIRRORED
+from tests.system.acceptance.rows.replication import REPLICATION
 from tests.system.acceptance.rows.services import SERVICES
 
 LABS = {
     "mirrored": MIRRORED,
     "services": SERVICES,
     "instances": INSTANCES,
+    "replication": REPLICATION,
 }
 """The rows that share a lab in the whole table."""
 ROWS = {row.name: row for row in chain(*LABS.values())}

@@ -10,6 +10,18 @@ EXISTING = range(1, 21)
 """The numbers that each service holds before the client starts."""
 
 
+@dataclass(frozen=True, slots=True)
+class Repair:
+    """What the guide tells an operator to run on a server whose instance shows `symptom`.
+
+    With `only_after`, nobody helps after any other event.
+    """
+
+    symptom: str
+    script: str
+    only_after: tuple[str, ...] = ()
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Row:
     """One workload. Scripts run under `sh -e`, and /srv is storage that all servers share.
@@ -50,6 +62,14 @@ class Row:
     """What an upgrade of its package runs."""
     by_hand: tuple[str, str]
     """What an administrator does during a pause: first on the owner, then on the standby."""
+    repair: Repair | None = None
+    """For an agent that does not bring a former primary back by itself."""
+    more_columns: tuple[str, ...] = ()
+    """Its columns of `ROLE_COLUMNS`."""
+    main_process: str = ""
+    """For those columns: like `process`, but the main process of any instance."""
+    skips: tuple[tuple[str, str], ...] = ()
+    """Columns that its lab is not meant to pass, each with the reason."""
     detection_s: float = 45.0
     """How long `status` may stay green: three probes of a recipe's monitor, with their timeouts."""
 
