@@ -14,7 +14,7 @@ from reconciler.ports.disks import Claim
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
 from reconciler.ports.host import DiskGone, Host, HostError, StopPlan
 from reconciler.ports.processes import Footprint
-from reconciler.ports.roles import RoleTiming
+from reconciler.ports.roles import OnStart, RoleTiming
 from reconciler.ports.volumes import UNMOUNT_LIMIT_S
 from specs.instances import PROMOTABLE, action_names
 from specs.resource import STANDBY_SUFFIX, Resource
@@ -256,9 +256,9 @@ class PromotableDriver(BoundDriver):
     async def check_role(self, permit: Permit, *, periodic: bool) -> InstanceRole:
         return await self.spec.check_role(self.place, permit, periodic=periodic)
 
-    async def run_action(self, action: str, permit: Permit) -> None:
+    async def run_action(self, action: str, permit: Permit, on_start: OnStart = None) -> None:
         try:
-            await self.spec.run_action(self.place, action, permit)
+            await self.spec.run_action(self.place, action, permit, on_start)
         except HostError as error:
             raise ResourceError(str(error), output=error.output) from error
 

@@ -36,7 +36,7 @@ from reconciler.ports.jobs import JobRecords
 from reconciler.ports.mirrors import MirrorRecords, NoRecords
 from reconciler.ports.power import FenceDevice, FenceError, PowerOffReport, PowerState, SelfTest
 from reconciler.ports.probes import Probes, ProbeUnavailable, Sample
-from reconciler.ports.roles import RoleTiming, Siblings
+from reconciler.ports.roles import OnStart, RoleTiming, Siblings
 from reconciler.ports.strays import Stray
 from reconciler.secret_source import SecretSource, SecretUnavailable
 from specs.declaration import field, group_field, live_field, monitor_field, resource_field
@@ -428,7 +428,9 @@ class PromotableType(ResourceType):
         """Run the monitor now, and return the instance's role."""
 
     @abstractmethod
-    async def run_action(self, place: ResourceContext, action: str, permit: Permit) -> None:
+    async def run_action(
+        self, place: ResourceContext, action: str, permit: Permit, on_start: OnStart = None
+    ) -> None:
         """Run `promote`, `demote` or `notify`, within its own timeout."""
 
 

@@ -19,6 +19,7 @@ from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.role_changes import RoleChanges, Step
 from reconciler.loops.state import AgentState
 from reconciler.ports.driver import Permit, PermitExpired, ResourceError, ResourceState
+from reconciler.ports.host import HostError
 from reconciler.ports.roles import Promotes
 from specs.instances import ALL_PRIMARY, plain_name
 from specs.resource import Resource
@@ -141,7 +142,7 @@ class Instance:
             if is_single and notice and (left := set(rivals) - {me, *notice.intent.demote}):
                 raise PermitExpired(f"the instance on {min(left)} is still a primary")
             try:
-                await self.driver.run_action("promote", permit)
+                await self.driver.run_action("promote", permit, self._list_processes)
             except BaseException:  # also a cancellation: the promotion may still complete
                 self._may_be_promoting = True
                 self.restart("its promotion did not succeed", failed=not is_single)
@@ -152,6 +153,11 @@ class Instance:
         self._state.events.emit(
             "instance_promoted", group=self.group, resource=self.name, duration_ms=took
         )
+
+    async def _list_processes(self) -> None:
+        """Put the promotion's own supervisor on the kill list: some agents start a daemon in it."""
+        with suppress(HostError):  # the periodic update repeats this, and reports the error
+            await self._state.send_kill_list()
 
     async def demote(self, intent: Intent) -> bool:
         """Demote the instance, with `turn` held. Return whether the monitor confirms it."""

@@ -39,6 +39,7 @@ from specs.cluster import Timing
 from specs.server import WatchdogSpec
 
 KILL_LIST_EVERY_S = 1.0
+CONFIRM_PAUSES_S = (0.0, 0.001, 0.002, 0.005, 0.01, 0.05, 0.1, 0.3)
 KEYS_POLL_S = 1.0
 ANNOUNCED_AFTER_S = (0.0, 0.05, 0.2)
 
@@ -66,7 +67,7 @@ class PulseSetup:
         self._deadline = 0.0
         self._registered: list[KillEntry] | None = None  # unknown: maybe a previous agent's
         self._listing = asyncio.Lock()
-        state.send_kill_list = self._send_kill_list
+        state.send_kill_list = self._confirm_kill_list
 
     async def run(self) -> None:
         """Keep the heartbeat daemon's configuration up to date. Never returns."""
@@ -279,6 +280,16 @@ class PulseSetup:
                 self._state.events.emit("kill_list_failed", error=str(error))
             await until_next_look(self._state, wake, KILL_LIST_EVERY_S)
             await self._state.clock.sleep(0.1)
+
+    async def _confirm_kill_list(self) -> bool:
+        """Send the kill list now, and return whether the heartbeat daemon has confirmed it."""
+        await self._send_kill_list()
+        for pause_s in CONFIRM_PAUSES_S:
+            await self._state.clock.sleep(pause_s)
+            if self._peers.is_registered():
+                return True
+        self._registered = None  # the daemon drops answers for a slow agent, so send it again
+        return False
 
     async def _send_kill_list(self) -> None:
         async with self._listing:  # an older list must not overtake a newer one

@@ -241,7 +241,8 @@ class RoleDriver(_NoMigration):
             if not is_primary and why_unpromotable(snapshot, self._group, snapshot.me):
                 return "a promotion score"
             try:
-                await self._state.send_kill_list()
+                if not await self._state.send_kill_list():
+                    return "the heartbeat daemon to confirm its kill list"
             except HostError as error:
                 raise ResourceError(
                     f"the instance cannot be put under the dead-man: {error}"

@@ -51,8 +51,9 @@ async def _nobody_acts(action: str, reason: str, key: str) -> None:
     del action, reason, key
 
 
-async def _nothing_to_list() -> None:
+async def _nothing_to_list() -> bool:
     """Stand in until the agent has a heartbeat daemon."""
+    return False
 
 
 # An agent checks at least four times a second.
@@ -143,8 +144,8 @@ class AgentState:
         self.act_on_machine: ActOnMachine = _nobody_acts
         self.finds_instance: Callable[[str], Awaitable[bool]] | None = None
         self.check_system_disk: Callable[[], Awaitable[tuple[str, ...]]] | None = None
-        self.send_kill_list: Callable[[], Awaitable[None]] = _nothing_to_list
-        """Sends the heartbeat daemon its kill list now. Raises `HostError`."""
+        self.send_kill_list: Callable[[], Awaitable[bool]] = _nothing_to_list
+        """Sends the kill list now, and tells whether the daemon has it. Raises `HostError`."""
         self.held_resources: Callable[[str], Mapping[str, Resource]] = lambda _: {}
         self.on_challenge: Callable[[], None] = lambda: None
         self.on_decision: Callable[..., Callable[..., None]] = lambda *_: lambda _: None

@@ -1,11 +1,15 @@
 """The interface of a driver whose resource can be promoted and demoted."""
 
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Protocol, runtime_checkable
 
 from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles.changes import Notice
 from reconciler.ports.driver import Driver, Permit
+
+OnStart = Callable[[], Awaitable[None]] | None
+"""Is awaited as soon as the process of an action exists."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +41,6 @@ class Promotes(Driver, Protocol):
         """
         ...
 
-    async def run_action(self, action: str, permit: Permit) -> None:
+    async def run_action(self, action: str, permit: Permit, on_start: OnStart = None) -> None:
         """Run `promote`, `demote` or `notify`. Raises `ResourceError` or `PermitExpired`."""
         ...

@@ -431,7 +431,8 @@ class Pulse:
                 return {"op": "pair-set"}
             if op == "register-kill":
                 self._dead_man.register(message["entries"], now)
-                return {"op": "registered", "entries": len(message["entries"])}
+                serial = message.get("serial")
+                return {"op": "registered", "entries": len(message["entries"]), "serial": serial}
             if op == "hold":
                 self._dead_man.hold(bool(message["hold"]), now)
                 self._publish(now)

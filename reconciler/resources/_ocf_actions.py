@@ -12,11 +12,12 @@ from reconciler.plugin import Place
 from reconciler.ports.driver import Permit, ResourceError
 from reconciler.ports.host import RunnerState, StopPlan
 from reconciler.ports.resource_agents import AgentCall
+from reconciler.ports.roles import OnStart
 from reconciler.resources._ocf_answers import SUCCESS, explained
 from specs.instances import action_name, action_names, is_instance
 
 
-async def run_supervised(place: Place, call: AgentCall, permit: Permit) -> None:
+async def run_supervised(place: Place, call: AgentCall, permit: Permit, on_start: OnStart) -> None:
     """Run the action and wait for it. Raises `ResourceError`, `HostError` or `PermitExpired`."""
     runners = place.host.runners
     await _tidy(place, permit.epoch)
@@ -25,6 +26,8 @@ async def run_supervised(place: Place, call: AgentCall, permit: Permit) -> None:
     try:
         async with limited(call.timeout_s):
             await place.host.agents.start(replace(call, supervisor=name), permit)
+            if on_start is not None:
+                await on_start()
             while (view := await runners.observe(name)).state is RunnerState.RUNNING:
                 await runners.changed(name, RunnerState.RUNNING)
     except TimeoutError:

@@ -21,7 +21,7 @@ from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.probes import Sample
 from reconciler.ports.processes import Footprint
 from reconciler.ports.resource_agents import ROOT, AgentCall, Heard
-from reconciler.ports.roles import RoleTiming
+from reconciler.ports.roles import OnStart, RoleTiming
 from reconciler.ports.strays import Stray
 from reconciler.resources import _ocf_actions
 from reconciler.resources._checks import refuse_newer
@@ -601,10 +601,12 @@ class Ocf(PromotableType):
         place.host.agents.note(place.name, Heard(permit.epoch, True) if is_well else heard)
         return role
 
-    async def run_action(self, place: Place, action: str, permit: Permit) -> None:
+    async def run_action(
+        self, place: Place, action: str, permit: Permit, on_start: OnStart = None
+    ) -> None:
         own = self.promote_timeout if action != "notify" else None
         call = self._call(place, action, own or await self._advised(place, action))
-        await _ocf_actions.run_supervised(place, call, permit)
+        await _ocf_actions.run_supervised(place, call, permit, on_start)
 
     async def _first_action(self, place: Place) -> str:
         """Return `start`, or an action without effect if a primary runs that has to be kept."""

@@ -111,6 +111,7 @@ class PulsePeers:
         self._child: int | None = None
         self._configuration: PulseConfiguration | None = None
         self._kill_list: list[KillEntry] | None = None
+        self._kill_serial, self._is_registered = 0, False
         self._report: dict[str, Any] | None = None
         self._watchdog: tuple[int, float, float] | None = None
         self._armed_as: tuple[float, float] | None = None  # requested and actual timeout
@@ -201,7 +202,15 @@ class PulsePeers:
     def register(self, entries: Sequence[KillEntry]) -> None:
         """Replace the kill list of the dead-man switch (see `configuration.kill_*`)."""
         self._kill_list = list(entries)
-        self._send({"op": "register-kill", "entries": self._kill_list})
+        self._send_kill_list()
+
+    def is_registered(self) -> bool:
+        """Return whether a running daemon has confirmed the newest kill list."""
+        return self._is_registered and self._socket is not None and self._is_alive()
+
+    def _send_kill_list(self) -> None:
+        self._kill_serial, self._is_registered = self._kill_serial + 1, False
+        self._send({"op": "register-kill", "entries": self._kill_list, "serial": self._kill_serial})
 
     def arm(self, descriptor: int, timeout_s: float, stall_s: float = 0.0) -> None:
         """Let the heartbeat daemon feed this watchdog. This is repeated after each reconnect.
@@ -329,7 +338,7 @@ class PulsePeers:
         if self._report is not None:
             self._send(self._report)
         if self._kill_list is not None:
-            self._send({"op": "register-kill", "entries": self._kill_list})
+            self._send_kill_list()
 
     async def _supervise(self) -> None:
         """Return when the connection is gone. Kill a heartbeat daemon that hangs."""
@@ -443,6 +452,8 @@ class PulsePeers:
         elif op == "configured":
             self._configured.set()
             self._notice()
+        elif op == "registered":  # daemons before 0.3.0 do not repeat the serial number
+            self._is_registered = message.get("serial", self._kill_serial) == self._kill_serial
         elif op == "watchdog-armed":
             self._take_armed(message)
         elif op == "watchdog-failed":

@@ -112,6 +112,16 @@ async def primary_must_stop_without_the_store(cluster: SimCluster) -> None:
     await until(cluster, cluster.is_converged, "all runs again")
 
 
+async def promotion_waits_for_the_heartbeat_daemon(cluster: SimCluster) -> None:
+    await begin(cluster)
+    moving = asyncio.ensure_future(ask(cluster, OperationKind.MOVE, "group/a", "n2"))
+    await until_action(cluster, "n1", "demote")
+    cluster.kill_pulse("n2", 3.0)
+    await stays(cluster, lambda: "promote n2" in actions(cluster), "no promotion", 2.5)
+    await moving
+    await until(cluster, lambda: roles(cluster).count("P") == 1, "a primary")
+
+
 async def promote_hangs(cluster: SimCluster) -> None:
     await begin(cluster)
     cluster.world.database.hangs.add(("n2", "promote"))
@@ -337,6 +347,7 @@ STORIES = (
     (primary_is_isolated, DECEIVED),
     (primary_is_isolated_for_a_moment, ROLES),
     (primary_must_stop_without_the_store, STOPPING),
+    (promotion_waits_for_the_heartbeat_daemon, ROLES),
     (promote_hangs, ROLES),
     (promote_completes_late, ROLES),
     (demote_hangs, ROLES),

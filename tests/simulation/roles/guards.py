@@ -15,6 +15,7 @@ from reconciler.loops.start_order import levels
 from reconciler.ports.driver import Observation, ResourceState
 from tests.simulation.roles import failures, operations
 from tests.simulation.roles.steps import ROLES
+from tests.support.simulator.pulse import SimPeers
 
 Patch = pytest.MonkeyPatch
 
@@ -60,6 +61,11 @@ def no_stop_after_a_failed_promotion(patch: Patch) -> None:
 def no_primary_on_the_kill_list(patch: Patch) -> None:
     """The heartbeat daemon freezes and kills a primary with its group."""
     patch.setattr(Roles, "promoted_in", lambda *_: "")
+
+
+def no_confirmed_kill_list(patch: Patch) -> None:
+    """A promotion waits until the heartbeat daemon has confirmed its kill list."""
+    patch.setattr(SimPeers, "is_registered", lambda _: True)
 
 
 def no_demotion_of_a_usurper(patch: Patch) -> None:
@@ -117,6 +123,7 @@ GUARDS = (
     (no_confirmed_demotion, failures.demote_hangs, ROLES),
     (no_stop_after_a_failed_promotion, failures.promote_completes_late, ROLES),
     (no_primary_on_the_kill_list, failures.primary_must_stop_without_the_store, failures.STOPPING),
+    (no_confirmed_kill_list, failures.promotion_waits_for_the_heartbeat_daemon, ROLES),
     (no_demotion_of_a_usurper, failures.replica_is_promoted_by_hand, ROLES),
     (no_adoption_of_a_primary, failures.running_primary_is_adopted, ROLES),
     (no_compare_of_scores, failures.score_falls_while_the_grant_travels, ROLES),

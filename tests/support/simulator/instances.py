@@ -16,7 +16,7 @@ from reconciler.decide.roles.changes import Notice
 from reconciler.loops.crm_tools import CrmTools
 from reconciler.loops.state import AgentState
 from reconciler.ports.driver import Driver, Observation, Permit, ResourceError, ResourceState
-from reconciler.ports.roles import RoleTiming, Siblings
+from reconciler.ports.roles import OnStart, RoleTiming, Siblings
 from specs.instances import PROMOTABLE
 from specs.resource import Resource
 from tests.support.simulator.database import BROKEN, NAME
@@ -150,7 +150,7 @@ class SimInstance(SimProgram):
         self._world.note("action", server=self._server, action=about or action)
         return notice
 
-    async def run_action(self, action: str, permit: Permit) -> None:
+    async def run_action(self, action: str, permit: Permit, on_start: OnStart = None) -> None:
         permit.check()
         notice, database = self._record(action), self._database
         if action == "promote":
@@ -164,6 +164,8 @@ class SimInstance(SimProgram):
         begun = self._host.memory["action"] = _Action(self._running)
         self._later(took, begun, action)
         until = self._clock.now() + TIMEOUT_S
+        if on_start is not None:
+            await on_start()
         while not begun.is_over:
             await self._clock.sleep(POLL_S)
             if self._clock.now() >= until:

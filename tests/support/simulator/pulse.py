@@ -435,6 +435,9 @@ class SimPeers:
         if (pulse := self._connected()) is not None:
             pulse.dead_man.register(self._entries, self._clock.now())
 
+    def is_registered(self) -> bool:
+        return self._entries is not None and self._connected() is not None
+
     def arm(self, descriptor: int, timeout_s: float, stall_s: float = 0.0) -> None:
         self._watchdog = descriptor, timeout_s, stall_s
         if (pulse := self._connected()) is not None:

@@ -67,7 +67,7 @@ class SimPulseSetup(PulseSetup):
         self._armed: tuple[float, float] | None = None
         self._deadline = 0.0
         self._registered, self._listing = None, asyncio.Lock()
-        state.send_kill_list = self._send_kill_list
+        state.send_kill_list = self._confirm_kill_list
         self._has_watchdog = bool(world.variant.watchdog_s)
 
     async def run(self) -> None:

@@ -279,6 +279,17 @@ async def test_what_runs_alone_stands_still_over_the_life_of_a_pulse_until_it_is
         service.kill()
 
 
+async def test_only_a_daemon_that_runs_confirms_the_kill_list(cluster: Cluster) -> None:
+    n1 = await cluster.start("n1", cluster.configuration("n1", dead_man=60.0))
+    n1.register([])
+    await until(n1.is_registered, "the first list is confirmed")
+    os.kill(cluster.pid("n1"), signal.SIGSTOP)
+    n1.register([kill_process(os.getpid(), 1)])
+    await asyncio.sleep(0.2)
+    assert not n1.is_registered()
+    await until(n1.is_registered, "the daemon's successor confirms it")
+
+
 async def test_a_server_that_hears_the_majority_keeps_all_when_the_store_is_gone(
     cluster: Cluster,
 ) -> None:
