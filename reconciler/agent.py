@@ -175,7 +175,9 @@ class Agent:
         self.spare = EtcdSpare(config, paths, SpareProcess(paths), self.clock)
         self.pair = PairLoop(self.state, self._pair_ports(), self.loops.fences)
         self.mirror_gate = MirrorGateLoop(self.state, self.host.mirrors)
-        self.strays = StrayLoop(self.state, self._place, self._started, VERSION)
+        self.strays = StrayLoop(
+            self.state, self._place, self._started, VERSION, self.loops.roles.checks_in_pause
+        )
         self.pulse_setup = PulseSetup(
             config, self.state, self.peers, self.host, self.loops.group_of, self.loops.adopted
         )

@@ -14,7 +14,7 @@ from reconciler.decide.records.roles import InstanceRole, Intent, Stage
 from reconciler.decide.roles.changes import Notice
 from reconciler.decide.roles.instances import primaries, score
 from reconciler.decide.servers.membership import session_proven
-from reconciler.decide.servers.pause import pause_of_group
+from reconciler.decide.servers.pause import pause_of_group, pause_revision
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.role_changes import RoleChanges, Step
 from reconciler.loops.state import AgentState
@@ -45,7 +45,7 @@ class Instance:
         self.group, self.name = plain_name(resource.spec.group), plain_name(resource.metadata.name)
         self.role, self.was_primary = InstanceRole.UNKNOWN, False
         self.permit: Permit | None = None  # set while the instance is started
-        self.epoch = 0
+        self.epoch = self.checked_pause = 0
         self.needs_restart, self.has_failed = "", False
         self.notice: Notice | None = None
         self.turn, self._busy = asyncio.Lock(), asyncio.Lock()
@@ -239,7 +239,13 @@ class Instance:
             if (snapshot := self._state.snapshot()) is None:
                 continue
             is_led = bool(primaries(snapshot, self.group)) or self.changes.is_under_way
-            if snapshot.now - self._checked_at >= (every_s if is_led else ELECTION_MONITOR_S):
+            if (pause := pause_revision(snapshot, self.group)) != self.checked_pause:
+                # `resume` rewrites the pause and waits for this. Otherwise the owner could promote
+                # its instance beside one that was promoted by hand since the last monitor.
+                await self.check(permit)
+                self.checked_pause = pause
+                self._state.wake()
+            elif snapshot.now - self._checked_at >= (every_s if is_led else ELECTION_MONITOR_S):
                 await self.check(permit)
             elif not self.needs_restart and pause_of_group(snapshot, self.group) is None:
                 async with self.turn:

@@ -6,6 +6,8 @@ from collections.abc import Callable, Mapping
 from reconciler.decide.actions import Want
 from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles.derived import RoleSpec
+from reconciler.decide.servers.pause import pause_revision
+from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.act import wait_for
 from reconciler.loops.group_runner import GroupRunner
 from reconciler.loops.group_slots import MakeDriver
@@ -100,6 +102,11 @@ class Roles:
         name = plain_name(without_action(supervisor))
         known = (group for group, each in self._instances if each == name)
         return next((g for g in known if is_instance(supervisor) and self._holds_role(g, name)), "")
+
+    def checks_in_pause(self, snapshot: Snapshot) -> list[int]:
+        """Return the revision of the pauses at which each paused instance last checked its role."""
+        started = (one for one in self._instances.values() if one.permit is not None)
+        return [one.checked_pause for one in started if pause_revision(snapshot, one.group)]
 
     def siblings(self, resource: Resource) -> Siblings:
         specs, group = self._state.specs, plain_name(resource.spec.group)

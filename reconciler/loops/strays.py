@@ -4,14 +4,14 @@ A group is checked when the agent starts, when its pause, owner or spec changes,
 """
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import nullcontext
 from dataclasses import dataclass, field
 
 from reconciler.decide.local.strays import may_stop_stray
 from reconciler.decide.ownership.relations import online_on
 from reconciler.decide.records.strays import FoundStray, StrayReport
-from reconciler.decide.servers.pause import pause_of_group
+from reconciler.decide.servers.pause import pause_of_group, pause_revision
 from reconciler.decide.snapshot import Snapshot, Specs
 from reconciler.loops.act import until_next_look
 from reconciler.loops.start_order import is_storage, levels
@@ -53,6 +53,8 @@ class StrayLoop:
     """Checks this server for stray instances, and stops them where that is allowed.
 
     `started` returns the resources of a group that the agent has started on this server.
+    `role_checks` returns, for each paused instance with a role, the revision of the pauses at which
+    its role was last checked. A primary that was promoted by hand is a stray too.
     """
 
     def __init__(
@@ -61,7 +63,9 @@ class StrayLoop:
         place: Callable[[Resource], Place],
         started: Callable[[str], Mapping[str, object]],
         version: str,
+        role_checks: Callable[[Snapshot], Iterable[int]] = lambda _: (),
     ) -> None:
+        self._role_checks = role_checks
         self._state, self._place, self._started, self._version = state, place, started, version
         self._wake = state.new_wake()
         self._groups: dict[str, _Group] = {}
@@ -104,8 +108,7 @@ class StrayLoop:
                 await state.clock.sleep(SETTLE_S + len(self._groups) / 1000)
 
     def _schedule(self, snapshot: Snapshot, tasks: asyncio.TaskGroup) -> None:
-        newest = max((stored.mod_revision for stored in snapshot.pauses.values()), default=0)
-        checked = [newest]
+        checked = [pause_revision(snapshot), *self._role_checks(snapshot)]
         for name, group in self._groups.items():
             is_busy = group.task is not None and not group.task.done()
             if self._started(name):
@@ -114,7 +117,7 @@ class StrayLoop:
                 for resource in self._errors.keys() & self._started(name).keys():
                     del self._errors[resource]
                 continue
-            pause = newest if pause_of_group(snapshot, name) is not None else 0
+            pause = pause_revision(snapshot, name)
             if pause:
                 group.pending, group.unverified, group.paused_at = True, True, snapshot.now
                 checked.append(group.pause_revision)

@@ -32,6 +32,13 @@ def pause_of_group(snapshot: Snapshot, group: str) -> Pause | None:
     return pause_of(snapshot, _target_of(snapshot, group))
 
 
+def pause_revision(snapshot: Snapshot, group: str | None = None) -> int:
+    """Return the revision at which a pause was last written, or 0 if the group is not paused."""
+    if group is not None and pause_of_group(snapshot, group) is None:
+        return 0
+    return max((stored.mod_revision for stored in snapshot.pauses.values()), default=0)
+
+
 def _target_of(snapshot: Snapshot, group: str) -> str:
     """Return the group's name as a maintenance target; a derived group uses its main group's."""
     group = plain_name(group)

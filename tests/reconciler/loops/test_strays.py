@@ -100,6 +100,19 @@ class Standby:
         return False
 
 
+async def test_a_resume_waits_for_the_roles_to_be_checked() -> None:
+    standby, roles = Standby(), [0]
+    standby.loop = StrayLoop(
+        standby.state, lambda _: standby.place, lambda _: {}, "", lambda _: roles
+    )
+    standby.scene.put("pauses", "cluster", Pause(target="cluster"))
+    await standby.check()
+    assert standby.state.strays.pause_revision == 0
+    roles[0] = standby.scene.tables["pauses"]["cluster"].mod_revision
+    await standby.check()
+    assert standby.state.strays.pause_revision == roles[0] > 0
+
+
 async def test_it_checks_at_its_start_and_periodically() -> None:
     standby = Standby()
     assert await standby.owner_waits()
