@@ -29,10 +29,13 @@ from reconciler.loops.stray_gate import StrayGate
 from reconciler.ports.driver import Permit, PermitExpired, ResourceError, ResourceState
 from specs.diff import disturbs
 from specs.group import GroupSpec
+from specs.instances import is_instance
 from specs.resource import Resource
 
 PERMIT_RETRY_S = 0.2
 STOP_RETRY_S = 0.5
+SETTLING_S = 5.0
+"""How long an instance must have run before the next one restarts with a changed spec."""
 
 FROZEN = "the group is frozen until the store confirms that this server still owns it"
 
@@ -349,6 +352,8 @@ class GroupRunner:
             await self._start.start(first, resources, want)
             self._settled_at = self._state.clock.now()
             self.start_ms = (self._settled_at - began) * 1000
+            if is_instance(self.group):
+                self._state.clock.after(SETTLING_S, self._state.wake)
         self._settled = self._start.was_online = True
         held_back = self._start.held_back(resources, want)
         self._later = tuple(name for name in missing if name in beside - held_back)
@@ -675,6 +680,10 @@ class GroupRunner:
             self._state.local_groups[self.group] = local
         self._state.wake()
 
+    def _is_settling(self) -> bool:
+        is_new = self._state.clock.now() < self._settled_at + SETTLING_S
+        return is_new and self.phase is Phase.ONLINE and is_instance(self.group)
+
     def status(self) -> GroupStatus:
         """Return what this server reports about the group. The status loop publishes it."""
         left = [slot.left for _, slot in sorted(self.slots.items())] + self._pause.reasons(
@@ -706,6 +715,7 @@ class GroupRunner:
             "stuck": self.stuck,
             "stray_hold": self._gate.hold or None,
             "outdated": self._is_outdated or None,
+            "settling": self._is_settling() or None,
             "failover": self._state.failovers.get(self.group),
         }
         # This is called at each change on this server, so return the same record while nothing

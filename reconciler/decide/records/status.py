@@ -55,6 +55,7 @@ class GroupStatus(Record):
     at this epoch to the digest of its spec. `stuck` tells why a resource cannot be stopped; "" if
     none is stuck. `stray_hold` tells why a start waits for an operator to rule out a stray
     instance. `outdated` means that a derived group runs with an older spec until its turn comes.
+    `settling` means that it has only just started, so a program with a wrong spec may still exit.
     """
 
     group: str
@@ -73,6 +74,7 @@ class GroupStatus(Record):
     stray_hold: str | None = None
     failover: FailoverReport | None = None
     outdated: bool | None = None
+    settling: bool | None = None
 
 
 class FencingTest(Record):

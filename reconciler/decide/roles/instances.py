@@ -201,6 +201,8 @@ def why_no_restart(snapshot: Snapshot, group: str) -> str | None:
         why = why_unhealthy(snapshot, group, server)
         if status is not None and status.revision < changed_at:  # else the owner might be first
             why = why or "the agent has not read the changed spec yet"
+        if status is not None and status.settling and not status.outdated:
+            why = why or "the instance has only just started"
         if has_one_primary(snapshot, group) and not is_outdated(snapshot, group, server):
             why = why or why_unpromotable(snapshot, group, server)
         if why is not None:

@@ -133,6 +133,12 @@ def test_no_instance_restarts_while_another_is_unhealthy() -> None:
     assert next_to_restart(scene.snapshot(), "web") is None
 
 
+def test_no_instance_restarts_until_the_last_one_has_run_for_a_while() -> None:
+    snapshot = report(outdated("n1", "n3"), "n2", revision=2, settling=True).snapshot()
+    assert next_to_restart(snapshot, "web") is None
+    assert why_no_restart(snapshot, "web") == "on n2, the instance has only just started"
+
+
 def test_tools_see_only_the_present_instances() -> None:
     scene = primary_on("n1").fenced("n3")
     assert instance_roles(scene.snapshot()) == {"pg": {"n1": "primary", "n2": "replica"}}

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from reconciler.decide.records import OperationKind, OperationPhase
+from reconciler.decide.records import GroupStatus, OperationKind, OperationPhase
 from reconciler.decide.records.maintenance import Pause, pause_name
 from reconciler.decide.records.roles import Intent
 from specs.instances import ALL_PRIMARY, EVERYWHERE, ONCE, PRIMARY_REPLICA
@@ -117,6 +117,38 @@ async def pause_leaves_everything_alone(cluster: SimCluster) -> None:
     kill(cluster, "n2")
     promote_by_hand(cluster, "n3")
     await stays(cluster, lambda: actions(cluster), "the list of actions", 10.0)
+    cluster.remove(key)
+    await reach(cluster, "PRR", "n1")
+
+
+async def rolling_restart_with_a_program_that_exits(cluster: SimCluster) -> None:
+    """Its start succeeds, so the next instance must not restart at once."""
+    await begin(cluster)
+    change_database(cluster, EVERYWHERE, "2")
+    await until(cluster, lambda: "2" in versions(cluster), "the first has restarted")
+    await stays(cluster, lambda: versions(cluster), "what runs", 3.0)
+    cluster.world.cannot_start.add("pg@n2")
+    kill(cluster, "n2")
+    await stays(cluster, lambda: versions(cluster), "what runs", 15.0)
+    cluster.world.cannot_start.clear()
+    await until(cluster, lambda: versions(cluster) == ["2"] * 3, "all have restarted", 90.0)
+
+
+async def switchover_by_hand_just_before_the_resume(cluster: SimCluster) -> None:
+    """`resume` rewrites the pause, and the roles are checked then, long before the next monitor."""
+    await begin(cluster)
+    key, pause = cluster.keys.pause(pause_name("group/a")), Pause(target="group/a", for_s=600.0)
+    cluster.store(key, pause.to_bytes())
+    await asyncio.sleep(2.0)
+    for server in ("n2", "n3") * 3:
+        promote_by_hand(cluster, server)
+        cluster.store(key, pause.to_bytes())
+        await asyncio.sleep(0.8)
+        item = cluster.world.state.get(cluster.keys.group_status(server, f"a@{server}"))
+        told = GroupStatus.from_bytes(item.value).resources[0].role if item else None
+        expect(told == "primary", f"{server} reports its new role, not {told}")
+        cluster.world.set_primary(server, f"{NAME}@{server}", is_primary=False)
+        await asyncio.sleep(3.0)
     cluster.remove(key)
     await reach(cluster, "PRR", "n1")
 
@@ -263,6 +295,8 @@ STORIES = (
     (drain_ends_the_role_first, ROLES),
     (stop_and_start, ROLES),
     (pause_leaves_everything_alone, ROLES),
+    (switchover_by_hand_just_before_the_resume, ROLES),
+    (rolling_restart_with_a_program_that_exits, CLONES),
     (rolling_restart, ROLES),
     (rolling_restart, CLONES),
     (rolling_restart, PEERS),

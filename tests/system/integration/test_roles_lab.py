@@ -90,10 +90,10 @@ def test_an_address_follows_the_healthy_instances(lab: LabUnderTest) -> None:
     until("the address leaves", lambda: holders(lab, "10.77.2.100") == ["n1"])
     until("the instance is retried", lambda: all(pids(lab, "7001")))
 
-    # A broken spec ends one instance, and the others keep the old one.
+    # A broken spec ends one instance, although it starts well, and the others keep the old one.
     before = pids(lab, "7001")
-    apply(lab, proxy("/bin/false"))
-    until("one has failed", lambda: "exit code 1" in clusterctl("status", check=False).stdout)
+    apply(lab, proxy("/bin/sh", "-c", "sleep 1; exit 1"))
+    until("one has failed", lambda: "with code 1" in clusterctl("status", check=False).stdout)
     assert (pids(lab, "7001"), holders(lab, "10.77.2.100")) == ([before[0], "", before[2]], ["n1"])
     apply(lab, proxy("/bin/sleep", "7002"))
     until("all have restarted", lambda: all(pids(lab, "7002")))
