@@ -116,10 +116,11 @@ class Cluster:
         self.ctl("apply", "-f", str(path), "--source", "acceptance", *options)
 
     def all_specs(self) -> str:
-        """Return the specs with today's names. Paths, ports and scripts never change."""
+        """Return the specs with today's names. Ports, scripts and users' paths never change."""
         texts = []
         for name, text in self.specs.items():
-            reference = rf"(?:(?<=name: )|(?<=group: )){name}\b|(?:(?<=[ \[])|(?<=resource/))"
+            reference = rf"(?:(?<=name: )|(?<=group: )){name}\b|"
+            reference += r"(?:(?<=[ \[])|(?<=resource/)|(?<=clusterctl-devices/))"
             own = "|".join(re.findall(rf"name: {name}(-[-\w]+)", text))
             texts.append(re.sub(rf"{reference}{name}(?=(?:{own})\b)", name + self.suffix, text))
         return "---\n".join(texts)
