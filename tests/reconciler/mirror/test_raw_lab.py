@@ -45,6 +45,7 @@ def test_its_data_follows_the_group(lab: LabUnderTest) -> None:
     lab.lab("power", "n2", "off")
     serves("n1")
     assert shell("n1", f"head -c 5 {PATH}") == "again"
-    clusterctl("delete", "resource/data")
+    clusterctl("stop", "resource/data")
+    clusterctl("delete", "resource/data", "--yes")
     eventually(lambda: not shell("n1", "ls /run/clusterctl/raw"), "it is released", WAIT_S)
     assert shell("n1", "ls /run/clusterctl-devices") == ""
