@@ -200,8 +200,8 @@ def of_agent(agent: str, parameters: Mapping[str, str], resource: str) -> Footpr
         for key, value in sorted(parameters.items())
         if re.search(r"(^|_)pid$|pid_?file$", key) and value.startswith("/")
     ]
-    if name == "pgsql" and parameters.get("pgdata"):
-        files.append(f"{parameters['pgdata']}/postmaster.pid")
+    if name in ("pgsql", "pgsqlms") and parameters.get("pgdata"):
+        files.append(f"{parameters.get('datadir') or parameters['pgdata']}/postmaster.pid")
     container = (name, parameters.get("name") or resource)
     return Footprint(
         pid_files=tuple(files), containers=(container,) if name in ("docker", "podman") else ()

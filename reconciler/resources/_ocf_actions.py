@@ -55,6 +55,12 @@ async def kill_running(place: Place, epoch: int) -> None:
             await runners.kill(name, epoch)
 
 
+async def kill_all(place: Place, epoch: int) -> None:
+    """Kill the daemons that earlier actions have started, too."""
+    for name in action_names(place.name, place.host.runners.names()):
+        await place.host.runners.kill(name, epoch)
+
+
 def has_any(place: Place) -> bool:
     return is_instance(place.name) and bool(action_names(place.name, place.host.runners.names()))
 

@@ -7,6 +7,7 @@ import zlib
 from collections.abc import Mapping
 from contextlib import AsyncExitStack
 from dataclasses import replace
+from signal import SIGKILL
 from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Discriminator, Field, Tag, WithJsonSchema
@@ -14,6 +15,7 @@ from pydantic import AfterValidator, BeforeValidator, Discriminator, Field, Tag,
 from reconciler.agent_metadata import agent_name
 from reconciler.decide.records.readiness import Lack, LackCode
 from reconciler.decide.records.roles import InstanceRole
+from reconciler.patience import extend
 from reconciler.plugin import Place, PromotableType, StartLevel, type_field
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
 from reconciler.ports.host import HostError, RunnerState, RunnerView, StopPlan
@@ -41,9 +43,12 @@ from reconciler.resources._ocf_validation import STAND_INS, is_below_any, refuse
 from reconciler.resources._program import last_words
 from reconciler.resources._release import ocf_mount, releasing_ocf_mount, separate_mount
 from reconciler.resources._stopping import (
+    KILL_S,
     end_outside,
+    end_processes,
     keep_tracking,
     stop_runner,
+    track,
 )
 from reconciler.resources._strays import hidden_mount
 from reconciler.resources._wrappers import Launch
@@ -89,6 +94,14 @@ _ONE_PER_SERVER = ("heartbeat:nfsserver", "heartbeat:nginx", "heartbeat:apache")
 """OCF agents for daemons that exist only once on a server.
 
 Their monitor action may report the daemon as running even if another resource started it.
+"""
+
+_ONLY_PROCESSES = ("heartbeat:pgsqlms", "heartbeat:pgsql")
+"""OCF agents whose instances are nothing but processes, and survive being killed.
+
+PAF refuses to stop a database that has crashed, and `pgsql` retries its tools without end while the
+store is away. Neither is a reason to reset a server. For other agents a failed stop proves nothing:
+the role may be kept by the kernel.
 """
 
 _USERS = {"heartbeat:pgsql": "pgdba", "heartbeat:mysql": "user"}
@@ -740,7 +753,9 @@ class Ocf(PromotableType):
             refused = is_refusal(view.exit_code) and is_refusal(said.exit_code)
             if said.exit_code != SUCCESS and not refused:
                 told = explained(said.exit_code, said.output) if said.exit_code else said.reason
-                raise ResourceError(f"the OCF agent could not stop the resource: {told}")
+                if self.runs not in PROMOTABLE or self.agent not in _ONLY_PROCESSES:
+                    raise ResourceError(f"the OCF agent could not stop the resource: {told}")
+                await self._kill(place, epoch, f"the OCF agent could not stop it: {told}")
             while is_running(await self._ask(place)):
                 # The stop timeout limits this wait.
                 await place.clock.sleep(RECHECK_S)
@@ -750,6 +765,17 @@ class Ocf(PromotableType):
             plan = StopPlan(grace_s=limit * GRACE_SHARE, settled=True)
             await _ocf_actions.stop_all(place, epoch, plan)
             await stop_runner(place, place.host.runners, epoch, plan)
+
+    async def _kill(self, place: Place, epoch: int, reason: str) -> None:
+        """Kill all processes of the instance, whichever action or person has started them."""
+        footprint = await self._footprint(place)
+        extend(KILL_S + await self._advised(place, "monitor"))
+        await track(place, footprint)
+        await place.host.runners.kill(place.name, epoch)
+        await _ocf_actions.kill_all(place, epoch)
+        left = await place.host.processes.remaining(place.name, footprint)
+        await end_processes(place, left, 0.0, SIGKILL)
+        place.events.emit("resource_killed", group=place.group, resource=place.name, reason=reason)
 
 
 async def _read(place: Place, path: str) -> str:

@@ -1,0 +1,59 @@
+"""The stop of an instance whose agent refuses it, as PAF does after a crash."""
+
+import asyncio
+
+import pytest
+
+from reconciler.binding import BoundDriver
+from reconciler.ports.driver import ResourceError, ResourceState
+from reconciler.ports.host import RunnerState, RunnerView
+from reconciler.ports.probes import Sample
+from specs.instances import action_name
+from tests.support.resources.memory_host import DUMMY, MemoryHost
+from tests.support.resources.ocf_setup import TEXT
+from tests.support.resources.places import driver_of, permit, resource_from
+
+PAF = "heartbeat:pgsqlms"
+
+
+async def crashed(host: MemoryHost, agent: str, runs: str = "primary-replica") -> BoundDriver:
+    host.agents.installed[agent] = DUMMY
+    driver = driver_of(resource_from(TEXT), host, agent=agent, runs=runs)
+    await driver.activate(permit())
+    host.agents.answers["stop"] = Sample(False, "exit code 1", "Unexpected state", 1)
+    host.agents.answers["monitor"] = Sample(False, "exit code 9", "", 9)
+    return driver
+
+
+@pytest.mark.parametrize("agent", [PAF, "heartbeat:pgsql"])
+async def test_the_processes_of_a_database_are_killed_instead(
+    agent: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    host, killed = MemoryHost(), []
+    driver = await crashed(host, agent)
+    demotion = action_name("state", 1)
+    host.runners.views[demotion] = RunnerView(RunnerState.EXITED, 1, exit_code=0, is_held=True)
+
+    async def kill(name: str, epoch: int) -> None:
+        killed.append(name)
+
+    monkeypatch.setattr(host.runners, "kill", kill)
+    await driver.deactivate(1)
+    assert killed == ["state", demotion]
+    assert (await driver.observe()).state is ResourceState.INACTIVE
+
+
+async def test_one_that_its_monitor_still_finds_is_not_stopped() -> None:
+    host = MemoryHost()
+    driver = await crashed(host, PAF)
+    host.agents.answers["monitor"] = Sample(False, "exit code 8", "", 8)
+    with pytest.raises(TimeoutError):
+        await asyncio.wait_for(driver.deactivate(1), 0.2)
+    assert (await driver.observe()).state is ResourceState.ACTIVE
+
+
+@pytest.mark.parametrize(("agent", "runs"), [("linbit:drbd", "primary-replica"), (PAF, "once")])
+async def test_otherwise_a_failed_stop_proves_nothing(agent: str, runs: str) -> None:
+    driver = await crashed(MemoryHost(), agent, runs)
+    with pytest.raises(ResourceError, match="could not stop the resource"):
+        await driver.deactivate(1)
