@@ -4,6 +4,7 @@ For the group `db`, server n1 gets the group `db@n1` with the resource `pg@n1`. 
 contain `@`, so these never collide with them.
 """
 
+import re
 from collections.abc import Iterable
 from typing import Literal
 
@@ -48,3 +49,13 @@ def action_names(resource: str, supervisors: Iterable[str]) -> list[str]:
 def without_action(supervisor: str) -> str:
     """Return the resource that a process supervisor belongs to."""
     return supervisor.partition(_ACTION)[0]
+
+
+def group_in_words(name: str) -> str:
+    """Return how a message names a group, which may be derived."""
+    return f"the instance of group {plain_name(name)}" if is_instance(name) else f"group {name}"
+
+
+def in_plain_names(text: str, server: str) -> str:
+    """Return a message without the suffix of the server's derived names."""
+    return re.sub(rf"(?<=\w)@{re.escape(server)}(?![\w-]|\.\w)", "", text)

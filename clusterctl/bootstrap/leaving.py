@@ -24,6 +24,7 @@ from clusterctl.host.layout import Layout
 from clusterctl.views.cluster_state import read_run, read_stored_specs
 from clusterctl.views.stored import StoredRecords
 from reconciler.adapters.etcd.admin import EtcdAdmin
+from reconciler.decide.servers.drain import in_words
 from reconciler.ports.store import Delete, MemberHealth, Transaction
 from specs.instances import is_instance
 
@@ -109,8 +110,11 @@ async def leave(
     status = Delete(f"{connection.keys.status}{server}/", prefix=True)
     keys = connection.keys
     run = [keys.cordon(server), keys.hold(server), keys.identity(server), keys.preparation(server)]
+    run.append(keys.attributes(server))  # a promotion score must not outlive the server's data
     operations = (status, *(Delete(key) for key in (*run, keys.vote(server), record)))
     await connection.store.commit(Transaction((), operations), timeout_s=5.0)
+    if instances := _owned(server, records):
+        tell(f"{server} may still run {in_words(instances)}, which you must stop there")
     tell("to join again, the server needs a new token")
     return left
 
@@ -120,9 +124,10 @@ def refuse_needed(server: str, records: StoredRecords, stop: str = STOP) -> None
 
     The error suggests a command.
     """
-    owned = _owned(server, records)
-    if owned:
-        text = f"refused: {server} owns {', '.join(owned)}"
+    # Nothing waits for the instances of a lost server, but a live one must stop them.
+    is_live = server in records.sessions
+    if owned := [name for name in _owned(server, records) if is_live or not is_instance(name)]:
+        text = f"refused: {server} owns {in_words(owned)}"
         raise Failure(text, ExitCode.REFUSED, f"clusterctl drain {server}")
     if records.store_life is not None and server in records.store_life.doubted:
         text = f"refused: {server} may still run groups from before the restore"
@@ -159,7 +164,7 @@ def _owned(server: str, records: StoredRecords) -> list[str]:
         release = records.releases.get(name)
         given_up = release is not None and release.epoch == own.epoch
         proven = fence is not None and fence.proof_for(own.boot_id) is not None
-        if own.owner == server and not (given_up or proven or is_instance(name)):
+        if own.owner == server and not (given_up or proven):
             found.append(name)
     return found
 

@@ -17,6 +17,7 @@ from reconciler.decide.servers.store_leader import instead_of_witness, without_g
 from reconciler.ports.store import Store, StoreError
 from reconciler.repository import RepositoryError, SpecRepository
 from specs.errors import SpecErrors
+from specs.instances import is_instance
 
 LOOK_EVERY_S = 20.0
 
@@ -53,7 +54,8 @@ class StoreLead:
         if leader is None or (len(voters) < len(members) and leader not in witnesses):
             return None
         items = (await self._store.list(self._keys.run)).items
-        changed = max((i.mod_revision for i in items if i.key.startswith(self._groups)), default=0)
+        own = (i for i in items if i.key.startswith(self._groups) and not is_instance(i.key))
+        changed = max((item.mod_revision for item in own), default=0)
         if changed != self._seen:
             self._seen = changed
             return None
@@ -87,7 +89,7 @@ def better_leader_by_records(
     caller must have checked that the `voters` respond, and that no group has just changed its
     owner.
     """
-    owners = {record.owner for record in records.groups.values() if record.owner is not None}
+    owners = records.groups_on.keys()
     near = [name for name in voters if name not in witnesses]
     if leader in witnesses and records.fence_slot is None:
         return instead_of_witness([name for name in near if name in records.sessions], owners)

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from clusterctl.forecast.preview import preview
-from clusterctl.views.instances import in_plain_names
 from clusterctl.views.liveness import doubt
 from clusterctl.views.server import server_view
 from clusterctl.views.stored import StoredRecords
@@ -20,7 +19,7 @@ from reconciler.decide.records import MonitorState, Ownership, Phase, Wanted
 from reconciler.decide.servers.pause import is_spared, pause_of_group
 from reconciler.decide.snapshot import Snapshot, Specs
 from reconciler.loops.start_order import wanted
-from specs.instances import is_instance, plain_name, server_of
+from specs.instances import in_plain_names, is_instance, plain_name, server_of
 
 
 def after_pause(

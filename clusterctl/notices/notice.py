@@ -10,10 +10,9 @@ from clusterctl.text.redact import Redactor
 from clusterctl.text.table import clean
 from clusterctl.views.events import instance_server
 from clusterctl.views.group import iso
-from clusterctl.views.instances import in_plain_names
 from reconciler.decide.records import EventRecord
 from reconciler.events import CATALOGUE, Severity
-from specs.instances import plain_name
+from specs.instances import in_plain_names, plain_name
 
 RANK = {Severity.INFO: 0, Severity.WARNING: 1, Severity.ERROR: 2}
 LINE_LIMIT, TITLE_LIMIT = 400, 120

@@ -3,7 +3,6 @@
 The cluster keeps each instance as a derived group, such as `db@n1`. Users never see those names.
 """
 
-import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
@@ -12,7 +11,7 @@ from clusterctl.views.liveness import doubt, is_proven_off
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Phase, Wanted
 from reconciler.decide.records.roles import InstanceRole
-from specs.instances import plain_name
+from specs.instances import in_plain_names, plain_name
 
 ROLE_TYPE = "primary-role"
 """The type that an owner reports for its promotion of a `primary-replica` resource."""
@@ -24,11 +23,6 @@ _OF_PHASES = {
     Phase.OFFLINE: Role.STOPPED,
     Phase.RECOVERING: Role.STARTING,
 }
-
-
-def in_plain_names(text: str, server: str) -> str:
-    """Return a message without the suffix of the server's derived names."""
-    return re.sub(rf"(?<=\w)@{re.escape(server)}(?![\w-]|\.\w)", "", text)
 
 
 def attributes_on(server: str, records: StoredRecords) -> dict[str, str]:

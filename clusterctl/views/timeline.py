@@ -7,11 +7,10 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from clusterctl.views.instances import in_plain_names
 from clusterctl.views.liveness import fence_reason
 from reconciler.decide.records import EventRecord, Ownership
 from reconciler.events import CATALOGUE
-from specs.instances import is_instance, plain_name, server_of
+from specs.instances import in_plain_names, is_instance, plain_name, server_of
 
 BEFORE_S = 60.0
 """How long before a decision to look for its causes."""

@@ -9,7 +9,7 @@ import asyncio
 import socket
 import subprocess
 import threading
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from contextlib import ExitStack, asynccontextmanager, suppress
 from typing import Any
 
@@ -26,6 +26,7 @@ from reconciler.loops.act import wait_for
 from reconciler.loops.state import AgentState
 from reconciler.ports.store import Delete, Put, StoreError, Transaction
 from reconciler.sidecar_messages import LINE_LIMIT, Gauges, Outlook, Setup
+from specs.instances import is_instance
 
 WEB, NOTICES = "clusterctl.web", "clusterctl.notices"
 API_SOCKET = "api.sock"
@@ -281,12 +282,12 @@ class Sidecars:
     def _serving(self, groups: list[str]) -> dict[str, str | None] | None:
         if (snapshot := self._state.snapshot()) is None:
             return None
-        return {g: why_not_serving(snapshot, g) for g in groups if g in snapshot.specs.groups}
+        return {group: why_not_serving(snapshot, group) for group in user_groups(snapshot, groups)}
 
     def _grants(self, groups: list[str]) -> dict[str, Any] | None:
         if (snapshot := self._state.snapshot()) is None:
             return None
-        known = [group for group in groups if group in snapshot.specs.groups]
+        known = user_groups(snapshot, groups)
         until = {group: valid_without_agent(snapshot, group) for group in known}
         return {
             "granted": {g: (snapshot.local_groups[g].epoch, at) for g, at in until.items() if at},
@@ -307,7 +308,10 @@ class Sidecars:
                 for name, peer in snapshot.peers.peers.items()
                 if peer.silent or not peer.distant
             },
-            serving={g: why_not_serving(snapshot, g) is None for g in snapshot.specs.groups},
+            serving={
+                g: why_not_serving(snapshot, g) is None
+                for g in user_groups(snapshot, snapshot.specs.groups)
+            },
             events=self._journal.counts,
         ).model_dump()
 
@@ -316,3 +320,8 @@ async def _kill(process: "subprocess.Popen[bytes]") -> None:
     process.kill()
     with suppress(subprocess.TimeoutExpired):
         await asyncio.to_thread(process.wait, 1.0)
+
+
+def user_groups(snapshot: Snapshot, groups: Iterable[str]) -> list[str]:
+    """Return those of the groups that are in the specs, without the derived ones of instances."""
+    return [group for group in groups if group in snapshot.specs.groups and not is_instance(group)]

@@ -154,6 +154,13 @@ def _check_proof_none(
         yield item.problem(path, message, "W0607")
 
 
+def _with_instances(specs: SpecSet, servers: Iterable[str]) -> str:
+    """Return a group with an instance, which runs on without the store, on one of the servers."""
+    groups = {one.spec.group for one in specs.resources.values() if one.spec.runs != ONCE}
+    known = sorted(groups & specs.groups.keys())
+    return next((name for name in known if set(servers) & set(specs.eligible_servers(name))), "")
+
+
 def _check_proof_expired(
     specs: SpecSet, name: str, item: LoadedObject, spec: GroupSpec
 ) -> Iterator[SpecProblem]:
@@ -173,6 +180,12 @@ def _check_proof_expired(
         message = "with heartbeatNeighbours, proof 'expired' needs onStoreLoss: stop"
         yield item.problem(path, message, "E0502")
     servers = specs.eligible_servers(name)
+    if not needs_promise(spec, Expiry.ANY_WATCHDOG) and (other := _with_instances(specs, servers)):
+        message = (
+            f"with onStoreLoss: stop, proof 'expired' is not available from a server that runs an "
+            f"instance of group {other}; use onStoreLoss: keep, or a fence device"
+        )
+        yield item.problem(path, message, "W0605")
     bare = [s for s in servers if specs.servers[s].spec.watchdog is None]
     if bare and len(bare) == len(servers):
         message = f"proof 'expired' needs a watchdog, but there is none on {', '.join(bare)}"

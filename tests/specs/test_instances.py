@@ -186,3 +186,10 @@ def test_groups_that_stop_with_each_other_could_never_start() -> None:
     assert not errors(web, group(after=[{"group": "web"}]))
     told = refusal(web, group(after=[{"group": "web", "whenStopped": "stop"}]))
     assert told.startswith("E0209 each group waits for the next (whenStopped)")
+
+
+@pytest.mark.parametrize(("policy", "count"), [("stop", 1), ("keep", 0)])
+def test_a_proof_by_time_that_instances_rule_out_gets_a_warning(policy: str, count: int) -> None:
+    web = group("web", onStoreLoss=policy, proofs=["released", "expired"])
+    found = check(loaded(web, group(), resource(runs="everywhere", **PROGRAM)))
+    assert [p.code for p in found if "an instance of group db" in p.message] == ["W0605"] * count

@@ -8,7 +8,7 @@ from typing import Any
 from reconciler.decide.actions import Advice
 from reconciler.decide.fencing.attempts import is_tried
 from reconciler.decide.records import Drill, DrillStep, Identity, OperationKind
-from reconciler.decide.servers.drain import cordon_of, groups_on, is_leaving
+from reconciler.decide.servers.drain import cordon_of, groups_on, in_words, is_leaving
 from reconciler.decide.snapshot import Snapshot
 from specs.server import Server
 
@@ -72,7 +72,7 @@ def why_in_use(snapshot: Snapshot, server: str) -> Advice | None:
     if is_leaving(snapshot, server):
         return Advice(f"{server} is being shut down", f"clusterctl describe server/{server}")
     if left := groups_on(snapshot, server):
-        return Advice(f"{server} still owns {', '.join(left)}", f"clusterctl drain {server}")
+        return Advice(f"{server} still owns {in_words(left)}", f"clusterctl drain {server}")
     return None
 
 

@@ -7,6 +7,7 @@ from reconciler.decide.memo import memoized
 from reconciler.decide.servers.expiry import STOP
 from reconciler.decide.servers.membership import Standing, is_deaf, session_of, standing
 from reconciler.decide.snapshot import Snapshot
+from specs.instances import is_instance
 from specs.rules.timing_rules import STORE_CALL_S
 
 
@@ -25,7 +26,7 @@ def deserting(snapshot: Snapshot) -> list[str]:
     found = set()
     for name, stored in snapshot.ownerships.items():
         record, owner = stored.record, stored.record.owner
-        if owner is None or owner == snapshot.me:
+        if owner is None or owner == snapshot.me or is_instance(name):
             continue
         if record.on_store_loss != STOP and not is_deaf(snapshot, owner):
             continue

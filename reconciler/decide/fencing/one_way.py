@@ -11,6 +11,7 @@ from reconciler.decide.records import Challenge
 from reconciler.decide.servers.membership import Standing, can_judge, is_deaf, standing, unreadable
 from reconciler.decide.servers.patience import CHALLENGE_RENEW_S, tolerated_until
 from reconciler.decide.snapshot import Snapshot, Stored
+from specs.instances import is_instance
 
 # Longer than for a silent server: this one still serves clients, and its report may be stale.
 ANSWER_S = 1.0
@@ -29,6 +30,8 @@ def deaf_owners(snapshot: Snapshot) -> list[str]:
         released = release is not None and release.record.epoch == record.epoch
         if owner is None or peer is None or peer.boot_id != record.boot_id or released:
             continue
+        if is_instance(name):
+            continue  # nothing waits for it to stop
         is_online = standing(snapshot, owner) is Standing.ONLINE
         if owner != snapshot.me and is_online and is_deaf(snapshot, owner):
             found.add(owner)

@@ -20,10 +20,11 @@ from reconciler.decide.records.maintenance import (
     WayBack,
     pause_words,
 )
-from reconciler.decide.servers.drain import groups_on
+from reconciler.decide.servers.drain import groups_on, own_groups_on
 from reconciler.decide.servers.membership import Standing, standing
 from reconciler.decide.servers.pause import pause_on
 from reconciler.decide.snapshot import Snapshot
+from specs.instances import group_in_words
 
 
 def plan_shutdown(progress: Progress) -> list[Write]:
@@ -48,7 +49,7 @@ def doubts_before_shutdown(snapshot: Snapshot) -> Iterator[str]:
     for server in sorted(snapshot.specs.servers):
         if (pause := pause_on(snapshot, server)) is not None:
             yield pause_words(pause)
-        owned = [group for group in groups_on(snapshot, server) if runs(snapshot, group)]
+        owned = [group for group in own_groups_on(snapshot, server) if runs(snapshot, group)]
         if owned and (where := standing(snapshot, server)) is not Standing.ONLINE:
             yield f"{server} owns group {owned[0]} and is {where.value}"
 
@@ -110,7 +111,7 @@ def _drain(progress: Progress) -> list[Write]:
         return progress.guarded(drains[:AT_ONCE])
     for server in servers:
         if left := groups_on(progress.snapshot, server):
-            return progress.wait(f"group {left[0]} has not stopped yet")
+            return progress.wait(f"{group_in_words(left[0])} has not stopped yet")
     return progress.go(ProcedureStep.POWER)
 
 

@@ -7,9 +7,11 @@ from collections.abc import Collection, Iterator
 
 from reconciler.decide.ownership.relations import online_on
 from reconciler.decide.records import MonitorState, MonitorStatus
+from reconciler.decide.roles.derived import localised
 from reconciler.decide.servers.pause import pause_of
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import CLOCK_SKEW_S
+from specs.instances import is_instance, plain_name, server_of
 from specs.monitor import MonitorSpec
 
 
@@ -17,14 +19,15 @@ def failed_monitors(snapshot: Snapshot, groups: Collection[str]) -> Iterator[str
     """Yield a message for each monitor of these groups that has used up its retries."""
     for group, monitor, server, status in _results(snapshot, groups):
         if status and status.state in (MonitorState.FAULTY, MonitorState.PARKED):
-            yield f"monitor {monitor} of group {group} failed on {server}: {status.reason}"
+            name = plain_name(group)
+            yield f"monitor {monitor} of group {name} failed on {server}: {status.reason}"
 
 
 def pending_monitors(snapshot: Snapshot, groups: Collection[str]) -> Iterator[str]:
     """Yield a message for each monitor of these groups that has not passed."""
     for group, monitor, server, status in _results(snapshot, groups):
         if status is None or status.state is not MonitorState.HEALTHY:
-            yield f"monitor {monitor} of group {group} has not passed on {server} yet"
+            yield f"monitor {monitor} of group {plain_name(group)} has not passed on {server} yet"
 
 
 def _results(
@@ -34,8 +37,7 @@ def _results(
 
     The status is None if there is no sufficiently recent probe result.
     """
-    for name, monitor in sorted(snapshot.specs.monitors.items()):
-        spec = monitor.spec
+    for name, spec in _monitors(snapshot, groups):
         if pause_of(snapshot, f"monitor/{name}"):
             continue
         named = {_running_group(snapshot, text) for text in (spec.target, spec.companion or "")}
@@ -47,6 +49,17 @@ def _results(
                 margin_s = 0.0 if server == owner else CLOCK_SKEW_S
                 is_fresh = status is not None and status.probed_wall >= since + margin_s
                 yield group, name, server, status if is_fresh else None
+
+
+def _monitors(snapshot: Snapshot, groups: Collection[str]) -> Iterator[tuple[str, MonitorSpec]]:
+    """Yield each monitor, and also its version for each of these instances that it probes."""
+    servers = sorted({server_of(group) for group in groups if is_instance(group)})
+    for name, monitor in sorted(snapshot.specs.monitors.items()):
+        yield name, monitor.spec
+        for server in servers:
+            spec = localised(snapshot.specs, monitor, server).spec
+            if spec.target != monitor.spec.target:
+                yield name, spec
 
 
 def _probing_servers(snapshot: Snapshot, spec: MonitorSpec, owner: str) -> list[str]:

@@ -112,4 +112,7 @@ def why_not_home(snapshot: Snapshot, group: str, home: str) -> str:
 
 def possible_servers(snapshot: Snapshot, group: str) -> tuple[Candidate, ...]:
     owner = snapshot.ownerships[group].record.owner
-    return candidates(snapshot, group, Placing(previous=owner, by_operator=True))
+    # The instances of a stopped group start only with it.
+    have_started = owner is not None or group not in snapshot.specs.cloned
+    placing = Placing(previous=owner, by_operator=True, instances=have_started)
+    return candidates(snapshot, group, placing)

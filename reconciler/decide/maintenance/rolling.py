@@ -34,6 +34,7 @@ from reconciler.decide.servers.membership import Standing, standing
 from reconciler.decide.servers.pause import pause_of, pause_on
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import is_recent
+from specs.instances import group_in_words
 
 MEMBERS_FRESH_S = 1.5
 BEGIN_S = 30.0
@@ -129,8 +130,9 @@ def _drain(progress: Progress) -> list[Write]:
     moved = set(snapshot.cordons[server].record.groups) - set(here)
     if procedure.kind is not ProcedureKind.UPDATE:
         moved &= set(procedure.homes)  # A reboot may be meant to repair a group that is not online.
+    leaving = (group for group in here if ending or not _stays(snapshot, group))
     waits = chain(
-        (f"group {g} is still on {server}" for g in here if ending or not _stays(snapshot, g)),
+        (f"{group_in_words(group)} is still on {server}" for group in leaving),
         doubts.about_groups(snapshot, (g for g in moved if not ending or runs(snapshot, g))),
         pending_monitors(snapshot, _on_probation(progress)),
     )

@@ -23,7 +23,13 @@ from reconciler.decide.ownership.case import (
 )
 from reconciler.decide.ownership.cut_off import escape
 from reconciler.decide.ownership.evacuation import evacuation
-from reconciler.decide.ownership.grant import first_start, park, start_unowned, take_over
+from reconciler.decide.ownership.grant import (
+    first_start,
+    park,
+    start_unowned,
+    take_over,
+    unowned_verdict,
+)
 from reconciler.decide.ownership.instance_needs import (
     starting_on,
     stopped_partner,
@@ -145,6 +151,8 @@ def _stop(case: GroupCase) -> GroupPlan:
         if record.releasing and record.wanted is Wanted.OFFLINE:
             return _owned(case, record)
         return ask_release(case, record, _stop_cause(case), wanted=Wanted.OFFLINE)
+    if record.owner is None and case.operation and record.operation == case.operation.id:
+        return GroupPlan(verdict=unowned_verdict(case, record))  # its instances are still stopping
     return park(case, record, _stop_cause(case), wanted=Wanted.OFFLINE)
 
 

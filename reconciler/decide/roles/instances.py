@@ -4,6 +4,7 @@ Everything here reads status reports and scores. They choose among servers, and 
 promotion needs the group's grant, which needs a proof that the old owner has stopped.
 """
 
+import math
 from collections.abc import Iterator
 
 from reconciler.decide.keys import Keys
@@ -14,7 +15,7 @@ from reconciler.decide.servers.drain import cordon_of
 from reconciler.decide.servers.membership import Standing, session_of, standing
 from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.snapshot import Snapshot
-from specs.instances import instance_name
+from specs.instances import in_plain_names, instance_name
 from specs.placement import number_of
 
 
@@ -121,7 +122,8 @@ def why_unwanted(snapshot: Snapshot, group: str, server: str) -> Cause | None:
 def last_failure(snapshot: Snapshot, group: str, server: str) -> str | None:
     verdict = snapshot.verdicts.get(instance_name(group, server))
     failures = verdict.record.failures if verdict else ()
-    return next((one.reason for one in reversed(failures) if one.kind != "lost"), None)
+    own = (one.reason for one in reversed(failures) if one.kind != "lost")
+    return next((in_plain_names(reason, server) for reason in own), None)
 
 
 def why_unhealthy(snapshot: Snapshot, group: str, server: str) -> str | None:
@@ -191,6 +193,20 @@ def is_outdated(snapshot: Snapshot, group: str, server: str) -> bool:
     return status is not None and bool(status.outdated)
 
 
+def _why_not_caught_up(snapshot: Snapshot, group: str, server: str) -> str | None:
+    """Explain why a replica does not seem to follow its primary; None if it does.
+
+    Agents such as `heartbeat:pgsql` give all replicas but one -INFINITY, even if they are current.
+    """
+    has_successor = any(
+        role_of(snapshot, group, other) == InstanceRole.REPLICA
+        and why_unpromotable(snapshot, group, other) is None
+        for other in _in_service(snapshot, group)
+    )
+    is_spare = has_successor and score(snapshot, group, server) == -math.inf
+    return None if is_spare else why_unpromotable(snapshot, group, server)
+
+
 def why_no_restart(snapshot: Snapshot, group: str) -> str | None:
     """Explain why no instance may be restarted for a changed spec now; None if one may."""
     reports = {
@@ -204,7 +220,7 @@ def why_no_restart(snapshot: Snapshot, group: str) -> str | None:
         if status is not None and status.settling and not status.outdated:
             why = why or "the instance has only just started"
         if has_one_primary(snapshot, group) and not is_outdated(snapshot, group, server):
-            why = why or why_unpromotable(snapshot, group, server)
+            why = why or _why_not_caught_up(snapshot, group, server)
         if why is not None:
             return f"on {server}, {why.removesuffix(' there')}"
     return None

@@ -4,6 +4,8 @@ A cordon is kept in the store, not in specs, and ends in one of three ways: by `
 reboot if it applies to one boot only, or by expiry (`maintenance.way_back`).
 """
 
+from collections.abc import Sequence
+
 from reconciler.decide.actions import Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Cordon, Operation, Wanted
@@ -11,12 +13,13 @@ from reconciler.decide.records.maintenance import CLUSTER, ProcedureKind, drain_
 from reconciler.decide.servers.membership import (
     Standing,
     owned_by,
+    proven_off,
     session_of,
     standing,
     unreadable,
 )
 from reconciler.decide.snapshot import Snapshot
-from specs.instances import is_instance, plain_name
+from specs.instances import group_in_words, is_instance, plain_name
 
 
 def cordon_of(snapshot: Snapshot, server: str) -> Cordon | None:
@@ -111,6 +114,12 @@ def own_groups_on(snapshot: Snapshot, server: str) -> tuple[str, ...]:
     return tuple(name for name in groups_on(snapshot, server) if not is_instance(name))
 
 
+def in_words(groups: Sequence[str]) -> str:
+    """List a server's groups for a message. An instance is named only without its group."""
+    named = (name for name in groups if not is_instance(name) or plain_name(name) not in groups)
+    return ", ".join(group_in_words(name) if is_instance(name) else name for name in named)
+
+
 def plan_cordon(snapshot: Snapshot, keys: Keys, operation: Operation) -> Write | None:
     """Return the write that marks the server as drained, unless that is already stored."""
     server = operation.target.removeprefix("server/")
@@ -152,16 +161,22 @@ def _joined(there: Cordon, new: Cordon) -> Cordon:
     return there if there.boot_id == new.boot_id else new
 
 
+def _is_dead_instance(snapshot: Snapshot, name: str) -> bool:
+    """Return whether this is the instance of a fenced server, which no other server takes over."""
+    record = snapshot.ownerships[name].record
+    return is_instance(name) and proven_off(snapshot, record.owner or "", record.boot_id)
+
+
 def drain_result(snapshot: Snapshot, server: str) -> tuple[bool, str] | None:
     """Return the result of the server's drain as (ok, message); None while it is in progress."""
-    left = groups_on(snapshot, server)
+    left = [name for name in groups_on(snapshot, server) if not _is_dead_instance(snapshot, name)]
     session = session_of(snapshot, server)
     if not left:
         cordon = cordon_of(snapshot, server)
         end = drain_end_words(cordon) if cordon else ""
         return True, f"{server} runs no groups and accepts no new ones{end}"
     if session is None:
-        return False, f"{server} has no store session and still owns {', '.join(left)}"
+        return False, f"{server} has no store session and still owns {in_words(left)}"
     verdicts = [snapshot.verdicts.get(name) for name in left]
     stuck = [v.record.group for v in verdicts if v is not None and v.record.stranded]
     # A shutdown stops stranded groups, too; their verdicts are left from an earlier drain.

@@ -9,7 +9,7 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.records.maintenance import CLUSTER, Pause, pause_name
 from reconciler.decide.servers.drain import groups_on
 from reconciler.decide.snapshot import Snapshot
-from specs.instances import plain_name
+from specs.instances import is_instance, plain_name
 
 
 def pause_of(snapshot: Snapshot, target: str = CLUSTER) -> Pause | None:
@@ -59,12 +59,13 @@ def is_spared(snapshot: Snapshot, server: str) -> bool:
     """Return whether maintenance mode forbids fencing the server automatically.
 
     It does not if only some of the server's groups are paused, because the other groups must still
-    be able to fail over.
+    be able to fail over. An instance never fails over, so it counts only if it is paused.
     """
     if pause_of(snapshot) is not None:
         return True
     groups = groups_on(snapshot, server) if snapshot.pauses else []
-    return bool(groups) and all(pause_of_group(snapshot, group) for group in groups)
+    active = [group for group in groups if not pause_of_group(snapshot, group)]
+    return len(active) < len(groups) and all(map(is_instance, active))
 
 
 def still_unpaused(snapshot: Snapshot, keys: Keys, *groups: str) -> tuple[tuple[str, int], ...]:

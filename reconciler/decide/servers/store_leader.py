@@ -2,6 +2,7 @@
 
 If a failed owner was also the etcd leader, an election adds about half a second to the outage. A
 planned transfer takes milliseconds. A witness may be far away, and would slow down every write.
+Instances do not count: every server has one, and none fails over.
 """
 
 from collections.abc import Collection
@@ -12,6 +13,7 @@ from reconciler.decide.servers.pause import (
     pause_of,
 )
 from reconciler.decide.snapshot import Snapshot
+from specs.instances import is_instance
 
 POLL_INTERVAL_S = 5.0
 STEADY_FOR_S = 3.0
@@ -33,13 +35,18 @@ def better_leader(snapshot: Snapshot) -> str | None:
     if any(stored.record.holds for stored in snapshot.pair.values()):
         return None  # the spare member talks only to the holder's member, which must lead
     leader = next((m.server for m in snapshot.store_members if m.is_leader), None)
-    owners = {owner for owner in owned_by(snapshot) if owner is not None}
+    owners = {
+        owner
+        for owner, groups in owned_by(snapshot).items()
+        if owner is not None and not all(map(is_instance, groups))
+    }
     witnesses = snapshot.specs.witnesses
     if leader not in owners | witnesses or not members_known(snapshot) or slot_open(snapshot):
         return None
     voters = [m.server for m in snapshot.store_members if m.answered_at is not None]
     near = [name for name in voters if name not in witnesses and not in_procedure(snapshot, name)]
-    ages = (snapshot.now - stored.seen_at for stored in snapshot.ownerships.values())
+    own = (stored for name, stored in snapshot.ownerships.items() if not is_instance(name))
+    ages = (snapshot.now - stored.seen_at for stored in own)
     if min(ages, default=STEADY_FOR_S) < STEADY_FOR_S:
         return None
     if leader in witnesses:

@@ -24,6 +24,7 @@ from reconciler.loops.agent_loops import AgentLoops
 from reconciler.loops.procedure import ProcedureLoop
 from reconciler.ports.driver import Permit
 from reconciler.ports.host import Workload
+from specs.instances import Runs
 from tests.support.resources.memory_host import MemoryRunners
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.monitors import happened
@@ -221,6 +222,52 @@ async def as_it_began(site: Site) -> None:
     await until(cluster, lambda: runs_on(cluster, "n1") and runs_on(cluster, "n2", "b"), "at home")
 
 
+async def update_takes_one_instance_at_a_time(site: Site) -> None:
+    """Like `heartbeat:pgsql`, the agent allows only one of the replicas to be promoted."""
+    cluster = site.cluster
+    site.begin(ProcedureKind.UPDATE, reboot=True)
+
+    def has_ended() -> bool:
+        up = [name for name, host in cluster.world.hosts.items() if f"pg@{name}" in host.active]
+        assert len(up) >= 2
+        if cluster.world.variant.runs == "primary-replica" and cluster.primaries():
+            others = [name for name in up if name not in cluster.primaries()][1:]
+            cluster.world.database.scores = dict.fromkeys(others, "-INFINITY")
+        assert "@" not in site.procedure.reason
+        return site.procedure.state is not ProcedureState.RUNNING
+
+    await until(cluster, has_ended, "it ends", 300.0)
+    await site.reaches(ProcedureState.DONE)
+    assert (site.boots(), cluster.is_converged()) == ([2, 2, 2], True)
+
+
+async def update_halts_at_an_instance_that_does_not_start(site: Site) -> None:
+    site.cluster.world.cannot_start.add("pg@n3")
+    site.begin(ProcedureKind.UPDATE)
+    await site.reaches(ProcedureState.HALTED)
+    assert site.ran == ["n3"]
+    assert "it can start nowhere" in site.procedure.reason
+    assert "@" not in site.procedure.reason
+
+
+async def each_server_is_rebooted(site: Site) -> None:
+    for server in site.cluster.names:
+        site.begin(ProcedureKind.SERVER_REBOOT, server, reboot=True)
+        await site.reaches(ProcedureState.DONE)
+        await until(site.cluster, site.cluster.is_converged, "all runs")
+        await asyncio.sleep(3.0)
+
+
+WITH_INSTANCES = (
+    update_takes_one_instance_at_a_time,
+    update_halts_at_an_instance_that_does_not_start,
+    each_server_is_rebooted,
+    reboot_with_a_group_that_cannot_leave,
+    drained_server_stays_drained,
+    cold_start,
+    cold_start_without_a_server,
+    shutdown_is_cancelled,
+)
 LONG = (
     server_does_not_come_back,
     group_fails_on_the_updated_server,
@@ -243,6 +290,29 @@ LONG = (
     ],
 )
 def test_story(story: Callable[[Site], Awaitable[None]], monkeypatch: pytest.MonkeyPatch) -> None:
+    tell(story, monkeypatch, Variant(relation="after"))
+
+
+@pytest.mark.parametrize(
+    ("story", "runs"),
+    [
+        (update_takes_one_instance_at_a_time, "primary-replica"),
+        *(
+            pytest.param(story, runs, marks=pytest.mark.long)
+            for story in WITH_INSTANCES
+            for runs in ("primary-replica", "everywhere", "all-primary")
+        ),
+    ],
+)
+def test_story_with_instances(
+    story: Callable[[Site], Awaitable[None]], runs: Runs, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    tell(story, monkeypatch, Variant(runs=runs))
+
+
+def tell(
+    story: Callable[[Site], Awaitable[None]], monkeypatch: pytest.MonkeyPatch, variant: Variant
+) -> None:
     run = AgentLoops.run
 
     async def told(cluster: SimCluster) -> None:
@@ -257,5 +327,5 @@ def test_story(story: Callable[[Site], Awaitable[None]], monkeypatch: pytest.Mon
             await story(site)
         assert not happened(cluster, "fence_requested")
 
-    outcome = play(1, told, variant=Variant(relation="after"))
+    outcome = play(1, told, variant=variant)
     assert outcome.violation is None, "\n".join(outcome.trace[-40:])

@@ -110,3 +110,10 @@ def test_doctor_warns_of_the_keys_of_a_server_that_has_left(
     )
     assert "n4" in warning
     assert all("cluster rotate-ca --yes-i-mean demo" in text for text in (told, warning))
+
+
+def test_only_a_live_server_must_stop_its_instance_first() -> None:
+    groups = {"db@n3": WEB.model_copy(update={"group": "db@n3"})}
+    _, text, then = refusal(groups=groups, sessions={"n3": HERE})
+    assert (text, then) == ("refused: n3 owns the instance of group db", "clusterctl drain n3")
+    refuse_needed("n3", StoredRecords(groups=groups))

@@ -50,3 +50,12 @@ async def test_it_stays_while_a_fence_is_open_or_a_server_is_not_here(store: Mem
     assert await lead.look() is None
     store._state._data[KEYS.session("n3")] = session
     assert await lead.look() == "n3"
+
+
+async def test_instances_neither_count_as_groups_nor_delay_it(store: MemoryStore) -> None:
+    lead = StoreLead(store, KEYS)
+    await lead.look()
+    for server in SERVERS:
+        name = f"db@{server}"
+        await put(store, KEYS.group(name), Ownership(group=name, epoch=1, owner=server))
+    assert await lead.look() == "n3"
