@@ -11,6 +11,7 @@ from clusterctl.views.liveness import doubt, is_proven_off
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Phase, Wanted
 from reconciler.decide.records.roles import InstanceRole
+from reconciler.decide.roles.instances import DIVERGED, divergence_mark
 from specs.instances import in_plain_names, plain_name
 
 ROLE_TYPE = "primary-role"
@@ -134,6 +135,10 @@ def _with_roles_checked(
             text, warns = f"only {group.owner} may be a primary", True
         elif one.role is Role.REPLICA and is_owner:
             text = "it owns the group, but is not promoted"
+        elif one.role is Role.REPLICA and divergence_mark(role) in attributes_on(
+            one.server, records
+        ):
+            text = DIVERGED
         elif one.role is Role.REPLICA and not _is_promotable(one):
             # Some agents give only one replica a score, so the others are no problem.
             why = "no promotion score" if one.score is None else f"the promotion score {one.score}"

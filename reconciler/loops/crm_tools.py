@@ -6,6 +6,7 @@ Their attributes are kept in the store. `reconciler.crm_tools.commands` interpre
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 from reconciler import json_lines
@@ -19,7 +20,13 @@ from reconciler.crm_tools.commands import (
     answer,
 )
 from reconciler.decide.records.agent_metadata import Attributes
-from reconciler.decide.roles.tools import instance_roles, is_member, is_unclean, right_to_write
+from reconciler.decide.roles.tools import (
+    instance_roles,
+    is_member,
+    is_unclean,
+    may_only_score_itself,
+    right_to_write,
+)
 from reconciler.decide.servers.membership import hears_majority
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.owned_records import TIMEOUT_S, NotRead, read_record
@@ -40,6 +47,7 @@ class CrmTools:
         self, state: AgentState, path: Path, fail: Callable[[str, str], bool] = lambda *_: False
     ) -> None:
         self._state, self._path, self._fail = state, path, fail
+        self._ignored: dict[str, dict[str, Change]] = {}
 
     async def run(self) -> None:
         """Listen on the socket and answer calls. Never returns."""
@@ -71,16 +79,39 @@ class CrmTools:
         snapshot = self._state.snapshot()
         if snapshot is None:
             return _not_now(call, "this server has not read the cluster's specs yet")
-        found = answer(call, view_of(snapshot))
+        if not may_only_score_itself(snapshot, call.resource):
+            self._ignored.pop(call.resource, None)
+        found = answer(call, self._view(snapshot, call.resource))
+        if found.change is not None and self._ignores(snapshot, call.resource, found.change):
+            return found
         if found.fails and not self._fail(
             call.resource, "its agent has banned it from this server"
         ):
             return _not_now(call, f"{call.resource} has no instance with a role on this server")
         if found.change is not None and (
-            problem := await self._store(snapshot, call, found.change)
+            problem := await store_change(self._state, snapshot, call.resource, found.change)
         ):
             return _not_now(call, problem)
         return found
+
+    def _ignores(self, snapshot: Snapshot, resource: str, change: Change) -> bool:
+        """Keep a score that the caller must not set on this server, for the caller to read back.
+
+        A refusal would make agents retry without end, and so delay the demotion.
+        """
+        is_foreign = change.where != snapshot.me and change.name == f"master-{resource}"
+        if not is_foreign or not may_only_score_itself(snapshot, resource):
+            return False
+        self._ignored.setdefault(resource, {})[change.where] = change
+        return True
+
+    def _view(self, snapshot: Snapshot, resource: str) -> ClusterView:
+        view = view_of(snapshot)
+        attributes = dict(view.attributes)
+        for server, change in self._ignored.get(resource, {}).items():
+            known = {**attributes.get(server, {}), change.name: change.value}
+            attributes[server] = {name: value for name, value in known.items() if value is not None}
+        return replace(view, attributes=attributes)
 
     async def _read_attributes(self) -> None:
         """Update the cached attributes: instances exchange values between two notifications."""
@@ -90,32 +121,33 @@ class CrmTools:
             for item in listing.items:
                 state.cache.put(item.key, item, listing.revision)
 
-    async def _store(self, snapshot: Snapshot, call: Call, change: Change) -> str:
-        """Store an attribute change. Return "" on success, or the reason for the failure."""
-        if change.where != CLUSTER and change.where not in snapshot.specs.servers:
-            return f"there is no server {change.where}"
-        state, key = self._state, self._state.keys.attributes(change.where)
-        problem = "other writers keep changing the same attributes"
-        for _ in range(TRIES):
-            if (rights := right_to_write(state.snapshot() or snapshot, call.resource)) is None:
-                return "this server's instance has been deposed"
-            try:
-                revision, known = await read_record(state, key, Attributes)
-                new = changed(known or Attributes(), change, _boot_of(snapshot, change.where))
-                if known is not None and new == known:
-                    return ""
-                value = new.model_copy(update={"nonce": state.nonce()}).to_bytes()
-                compared = tuple(Unchanged(*each) for each in ((key, revision), *rights))
-                writes = Transaction(compared, (Put(key, value),), key)
-                result = await state.store.commit(writes)
-            except (NotRead, StoreError) as error:
-                return str(error)
-            if result.succeeded:
-                state.cache.apply_own(key, value, result.revision)
+
+async def store_change(state: AgentState, snapshot: Snapshot, resource: str, change: Change) -> str:
+    """Store an attribute change. Return "" on success, or the reason for the failure."""
+    if change.where != CLUSTER and change.where not in snapshot.specs.servers:
+        return f"there is no server {change.where}"
+    key = state.keys.attributes(change.where)
+    problem = "other writers keep changing the same attributes"
+    for _ in range(TRIES):
+        if (rights := right_to_write(state.snapshot() or snapshot, resource)) is None:
+            return "this server's instance has been deposed"
+        try:
+            revision, known = await read_record(state, key, Attributes)
+            new = changed(known or Attributes(), change, _boot_of(snapshot, change.where))
+            if known is not None and new == known:
                 return ""
-            for name, item in result.found.items():
-                state.cache.put(name, item, result.revision)
-        return problem
+            value = new.model_copy(update={"nonce": state.nonce()}).to_bytes()
+            compared = tuple(Unchanged(*each) for each in ((key, revision), *rights))
+            writes = Transaction(compared, (Put(key, value),), key)
+            result = await state.store.commit(writes)
+        except (NotRead, StoreError) as error:
+            return str(error)
+        if result.succeeded:
+            state.cache.apply_own(key, value, result.revision)
+            return ""
+        for name, item in result.found.items():
+            state.cache.put(name, item, result.revision)
+    return problem
 
 
 def view_of(snapshot: Snapshot) -> ClusterView:

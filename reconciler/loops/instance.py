@@ -12,10 +12,11 @@ from reconciler.decide.local.elsewhere import has_run
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records.roles import InstanceRole, Intent, Stage
 from reconciler.decide.roles.changes import Notice
-from reconciler.decide.roles.instances import primaries, score
+from reconciler.decide.roles.instances import primaries, score, why_unpromotable
 from reconciler.decide.servers.membership import session_proven
 from reconciler.decide.servers.pause import pause_of_group, pause_revision
 from reconciler.decide.snapshot import Snapshot
+from reconciler.loops.divergence import Divergence
 from reconciler.loops.role_changes import RoleChanges, Step
 from reconciler.loops.state import AgentState
 from reconciler.ports.driver import Permit, PermitExpired, ResourceError, ResourceState
@@ -50,9 +51,10 @@ class Instance:
         self.notice: Notice | None = None
         self.turn, self._busy = asyncio.Lock(), asyncio.Lock()
         self.changes = RoleChanges(state, self.group, lambda: self.role, self._notify)
+        self._divergence = Divergence(state, self.group, self.name)
         self._may_be_promoting = False
         self._news = asyncio.Event()
-        self._checked_at = float("-inf")
+        self._checked_at = self._joined_at = float("-inf")
 
     async def changed(self) -> None:
         await self._news.wait()
@@ -131,6 +133,7 @@ class Instance:
                 )
             if notice.stage is Stage.POST and notice.operation in ("start", "promote"):
                 self._checked_at = float("-inf")  # the monitor sets the new scores
+                self._joined_at = self._state.clock.now()
 
     async def promote(self, permit: Permit) -> None:
         """Promote the instance, with `turn` held. Raises `ResourceError` or `PermitExpired`."""
@@ -224,6 +227,9 @@ class Instance:
             return
         if self.may_demote(role) and await self.demote(intent):
             return
+        await self._stop_as_primary()
+
+    async def _stop_as_primary(self) -> None:
         self.restart("it was stopped to end its primary role", failed=False)
         await self.stop(self.epoch, restarts=True)
 
@@ -239,6 +245,7 @@ class Instance:
             if (snapshot := self._state.snapshot()) is None:
                 continue
             is_led = bool(primaries(snapshot, self.group)) or self.changes.is_under_way
+            is_led = is_led and not self._awaits_scores(snapshot, every_s)
             if (pause := pause_revision(snapshot, self.group)) != self.checked_pause:
                 # `resume` rewrites the pause and waits for this. Otherwise the owner could promote
                 # its instance beside one that was promoted by hand since the last monitor.
@@ -251,6 +258,16 @@ class Instance:
                 async with self.turn:
                     with suppress(PermitExpired):
                         await self._correct(snapshot, permit, holds_role=holds_role())
+
+    def _awaits_scores(self, snapshot: Snapshot, every_s: float) -> bool:
+        """Return whether this new primary has no successor yet, for at most one monitor interval.
+
+        Its monitor scores only replicas that are connected, and they connect a moment later.
+        """
+        if self.role is not InstanceRole.PRIMARY or snapshot.now - self._joined_at >= every_s:
+            return False
+        others = (name for name in snapshot.specs.servers_of(self.group) if name != snapshot.me)
+        return all(why_unpromotable(snapshot, self.group, name) for name in others)
 
     async def _correct(self, snapshot: Snapshot, permit: Permit, *, holds_role: bool) -> None:
         me, points = self._state.me, score(snapshot, self.group, self._state.me)
@@ -265,7 +282,12 @@ class Instance:
                 self._state.events.emit(
                     "unowned_primary_found", group=self.group, resource=self.name
                 )
-                await self.end_role(Intent(demote=(me,)))
+                await self._divergence.note_promotion(snapshot)
+                # Not `end_role`: its monitor action would score the instance as a primary again.
+                if not await self.demote(Intent(demote=(me,))):
+                    await self._stop_as_primary()
+            else:
+                await self._divergence.review(snapshot, self.role)
         except ResourceError as error:
             self.needs_restart, self.has_failed = str(error), True
             self._tell()

@@ -94,6 +94,7 @@ class RoleChanges:
                     step, Stage.ROLL_CALL, late, intent=step.intent, finished=()
                 )
                 roles = {**called.answers, self._state.me: self._role()}
+                roles = changes.as_listed(self._look(step), self._group, roles)
                 late = called.late
                 change = await self._ask(step, Stage.PRE, late, roles=roles)
             else:

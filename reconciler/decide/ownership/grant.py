@@ -43,7 +43,7 @@ from reconciler.decide.records import (
     Verdict,
     Wanted,
 )
-from reconciler.decide.roles.instances import needed_by, why_group_is_stopped
+from reconciler.decide.roles.instances import has_one_primary, needed_by, why_group_is_stopped
 from reconciler.decide.servers.expiry import granted_terms
 from reconciler.decide.servers.membership import (
     session_of,
@@ -199,7 +199,7 @@ def grant(
     found, chosen = choice.found, choice.chosen
     if (left := _left_to_operator(case, record, proof, cause, choice)) is not None:
         return left
-    if (needs := _wait_for_needs(case, record, cause, found)) is not None:
+    if (needs := _wait_for_needs(case, record, proof, cause, found)) is not None:
         return needs
     session = session_of(snapshot, chosen.server) if chosen else None
     if chosen is None or session is None:
@@ -249,7 +249,7 @@ def grant(
 
 
 def _wait_for_needs(
-    case: GroupCase, record: Ownership, cause: Cause, found: tuple[Candidate, ...]
+    case: GroupCase, record: Ownership, proof: Proof, cause: Cause, found: tuple[Candidate, ...]
 ) -> GroupPlan | None:
     """Return a plan that waits for the group's instances, or for a group that it stops with."""
     snapshot, group = case.snapshot, case.name
@@ -267,7 +267,10 @@ def _wait_for_needs(
         )
     session = snapshot.sessions.get(record.owner or "")
     has_rebooted = session is not None and session.record.boot_id != record.boot_id
-    return wait_for_instances(case, cause, found, is_cold=record.owner is None or has_rebooted)
+    # A lost primary's last writes may be only on a replica that is still starting.
+    is_lost = has_one_primary(snapshot, group) and proof is not Proof.RELEASED
+    is_cold = record.owner is None or has_rebooted or is_lost
+    return wait_for_instances(case, cause, found, is_cold=is_cold)
 
 
 def _is_unplanned(case: GroupCase, record: Ownership, proof: Proof) -> bool:

@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from reconciler.decide.records.roles import InstanceRole, Intent, RoleChange, Stage
-from reconciler.decide.roles.instances import is_granted
+from reconciler.decide.roles.instances import has_diverged, is_granted
 from reconciler.decide.servers.membership import session_of
 from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.snapshot import Snapshot
@@ -60,6 +60,15 @@ def continues(snapshot: Snapshot, group: str, operation: str) -> bool:
     are_there = expected - {snapshot.me} <= set(reachable(snapshot, group))
     is_next = left[:1] == [operation] and snapshot.me in getattr(change.intent, operation)
     return is_next and are_there and bool(change.finished)
+
+
+def as_listed(
+    snapshot: Snapshot, group: str, roles: Mapping[str, InstanceRole]
+) -> dict[str, InstanceRole]:
+    """Count a diverged replica as failed, so that the agents leave it out of their election."""
+    replicas = (server for server, role in roles.items() if role is InstanceRole.REPLICA)
+    diverged = (server for server in replicas if has_diverged(snapshot, group, server))
+    return {**roles, **dict.fromkeys(diverged, InstanceRole.FAILED)}
 
 
 def awaited(snapshot: Snapshot, change: RoleChange) -> tuple[str, ...]:

@@ -18,6 +18,8 @@ from reconciler.decide.snapshot import Snapshot
 from specs.instances import in_plain_names, instance_name
 from specs.placement import number_of
 
+DIVERGED = "it was promoted by hand, and has not followed the primary since; copy its data anew"
+
 
 def needed_by(snapshot: Snapshot, group: str) -> tuple[str, ...]:
     """Return the groups whose local instance this group needs. Its own comes first."""
@@ -47,7 +49,23 @@ def score(snapshot: Snapshot, group: str, server: str) -> float | None:
     return found if found == found else None
 
 
+def divergence_mark(resource: str) -> str:
+    """Return the attribute of a server whose instance was promoted by hand beside the primary."""
+    return f"diverged-{resource}"
+
+
+def has_diverged(snapshot: Snapshot, group: str, server: str) -> bool:
+    mark = (
+        divergence_mark(snapshot.specs.cloned[group].promotable)
+        if has_one_primary(snapshot, group)
+        else None
+    )
+    return mark in attributes_of(snapshot, server)
+
+
 def why_unpromotable(snapshot: Snapshot, group: str, server: str) -> str | None:
+    if has_diverged(snapshot, group, server):
+        return DIVERGED
     if (found := score(snapshot, group, server)) is None:
         return "the resource agent has given it no promotion score"
     return f"its promotion score is {found:g}" if found < 0 else None
@@ -89,6 +107,14 @@ def primaries(snapshot: Snapshot, group: str) -> list[str]:
         for server in snapshot.specs.servers_of(group)
         if role_of(snapshot, group, server) == InstanceRole.PRIMARY and server != demoted
     ]
+
+
+def follows_a_primary(snapshot: Snapshot, group: str) -> bool:
+    """Return whether another server owns the group, and reports the one primary."""
+    stored = snapshot.ownerships.get(group)
+    if stored is None or stored.record.owner == snapshot.me or not has_one_primary(snapshot, group):
+        return False
+    return stored.record.owner in primaries(snapshot, group)
 
 
 def _is_same_boot(snapshot: Snapshot, group: str) -> bool:

@@ -3,7 +3,7 @@
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Phase
 from reconciler.decide.records.roles import InstanceRole, Stage
-from reconciler.decide.roles.instances import status_of
+from reconciler.decide.roles.instances import follows_a_primary, status_of
 from reconciler.decide.servers.membership import (
     Standing,
     owned_by,
@@ -71,6 +71,15 @@ def instance_roles(snapshot: Snapshot) -> dict[str, dict[str, str]]:
             elif change.operation == "stop":
                 found[cloned.promotable].pop(change.actor, None)
     return found
+
+
+def may_only_score_itself(snapshot: Snapshot, resource: str) -> bool:
+    """Return whether the scores of the other servers are another server's business.
+
+    A replica that was promoted by hand would else disqualify the real primary, and take its place.
+    """
+    found = snapshot.specs.resources.get(instance_name(resource, snapshot.me))
+    return found is not None and follows_a_primary(snapshot, plain_name(found.spec.group))
 
 
 def right_to_write(snapshot: Snapshot, resource: str) -> tuple[tuple[str, int], ...] | None:

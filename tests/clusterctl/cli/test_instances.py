@@ -125,6 +125,11 @@ def test_wrong_roles_and_scores_are_not_green(db: FakeCluster) -> None:
     assert alarms(db)[0] == ("critical", "n1 and n3 each report a primary; only n1 may be one")
 
 
+def test_a_replica_that_was_promoted_by_hand_needs_a_person(db: FakeCluster) -> None:
+    db.put(KEYS.attributes("n3"), Attributes(kept={"diverged-pg": "true"}))
+    assert ["promoted by hand" in text for _, text in alarms(db)] == [True]
+
+
 def test_a_group_is_stopping_until_its_instances_have_stopped(db: FakeCluster) -> None:
     db.put(KEYS.group("db"), Ownership(group="db", epoch=1, wanted=Wanted.OFFLINE))
     assert shown(db, "get", "group/db")[0]["status"]["phase"] == "stopping"

@@ -194,6 +194,49 @@ async def replica_is_promoted_by_hand(cluster: SimCluster) -> None:
     expect(bool(lines_since(cluster, start, "unowned_primary_found")), "it is reported")
 
 
+async def replica_promoted_by_hand_gives_scores(cluster: SimCluster) -> None:
+    """PAF's monitor on a primary disqualifies every server that is not its replica."""
+    await begin(cluster)
+    cluster.world.database.deposes["n3"] = "n1"
+    promote_by_hand(cluster, "n3")
+    await reach(cluster, "PRR", "n1", within_s=5.0)
+    await stays(cluster, lambda: roles(cluster), "the primary", 5.0)
+    expect(actions(cluster) == ["demote n3"], f"the primary is left alone: {actions(cluster)}")
+
+
+async def replica_promoted_by_hand_is_not_elected(cluster: SimCluster) -> None:
+    """Its new timeline looks like more data, until it was copied anew and has a score again."""
+    await begin(cluster)
+    database = cluster.world.database
+    database.positions["n3"], database.scores["n3"] = 1, "1001"
+    database.action_s["demote"] = 1.0
+    promote_by_hand(cluster, "n3")
+    await until(cluster, lambda: "demote n3" in actions(cluster), "the demotion")
+    database.scores["n3"] = "-1000"
+    await reach(cluster, "PRR", "n1")
+    refused = await ask(cluster, MOVE, "group/a", "n3")
+    expect("promoted by hand" in refused.result, f"told why: {refused.result}")
+    cluster.set_power("n1", False)
+    await reach(cluster, "RPR", "n2")
+    expect("promote n3" not in actions(cluster), f"n3 is not elected: {actions(cluster)}")
+    database.scores["n3"] = "10"
+    await asyncio.sleep(3.0)
+    await succeed(cluster, MOVE, to="n3")
+
+
+async def new_primary_scores_its_replicas_soon(cluster: SimCluster) -> None:
+    """Until then nobody could take over, so it does not wait for its next regular monitor."""
+    await begin(cluster)
+    await succeed(cluster, MOVE, to="n2")
+    for server in ("n1", "n3"):
+        set_score(cluster, server, "-1000")
+    await asyncio.sleep(0.3)
+    cluster.world.database.scores["n2"] = "1001"
+    key = cluster.keys.attributes("n2")
+    is_monitored = lambda: b"1001" in cluster.world.state.get(key).value  # noqa: E731
+    await until(cluster, is_monitored, "the monitor runs", within_s=1.3)
+
+
 async def primary_is_demoted_by_hand(cluster: SimCluster) -> None:
     await begin(cluster)
     cluster.world.set_primary("n1", "pg@n1", is_primary=False, by_hand=True)
@@ -339,6 +382,22 @@ async def all_lose_power(cluster: SimCluster) -> None:
     await reach(cluster, "RRP", "n3", within_s=45.0)
 
 
+async def all_lose_power_and_the_primary_stays_off(cluster: SimCluster) -> None:
+    """The slower replica may be the only one with the last writes."""
+    await begin(cluster)
+    cluster.world.hosts["n1"].bmc = "dead"
+    for name in cluster.names:
+        cluster.set_power(name, False)
+    cluster.world.database.positions["n3"] = 1
+    await asyncio.sleep(15.0)
+    cluster.world.hosts["n3"].slow_drivers_s = 8.0
+    for name in ("n2", "n3"):
+        cluster.set_power(name, True)
+    await until(cluster, lambda: roles(cluster)[1] == "R", "the instance on n2 starts")
+    await ask(cluster, OperationKind.CONFIRM_FENCE, "server/n1", boot_id="n1-boot-1")
+    await reach(cluster, "-RP", "n3", within_s=45.0)
+
+
 STORIES = (
     (server_of_the_primary_dies, ROLES),
     (server_of_the_primary_dies_with_its_bmc, ROLES),
@@ -356,6 +415,9 @@ STORIES = (
     (agent_of_a_replica_hangs_in_a_change, ROLES),
     (agent_refuses_a_promotion, ROLES),
     (replica_is_promoted_by_hand, ROLES),
+    (replica_promoted_by_hand_gives_scores, ROLES),
+    (replica_promoted_by_hand_is_not_elected, ROLES),
+    (new_primary_scores_its_replicas_soon, ROLES),
     (primary_is_demoted_by_hand, ROLES),
     (running_primary_is_adopted, ROLES),
     (two_primaries_are_found, ROLES),
@@ -368,4 +430,5 @@ STORIES = (
     (coordinator_dies_in_a_change, ROLES),
     (store_is_away, ROLES),
     (all_lose_power, ROLES),
+    (all_lose_power_and_the_primary_stays_off, ROLES),
 )

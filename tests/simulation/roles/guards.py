@@ -73,6 +73,21 @@ def no_demotion_of_a_usurper(patch: Patch) -> None:
     patch.setattr(instance, "_is_usurped", lambda *_: False)
 
 
+def no_protection_of_scores(patch: Patch) -> None:
+    """While the owner is primary, no other server changes the scores of others."""
+    patch.setattr("reconciler.loops.crm_tools.may_only_score_itself", lambda *_: False)
+
+
+def no_exclusion_of_a_diverged_replica(patch: Patch) -> None:
+    """A replica that was promoted by hand takes no part in the agents' election."""
+    patch.setattr("reconciler.decide.roles.changes.has_diverged", lambda *_: False)
+
+
+def no_wait_for_starting_replicas(patch: Patch) -> None:
+    """After the loss of a primary, the grant waits for the replicas that are starting."""
+    patch.setattr("reconciler.decide.ownership.grant.has_one_primary", lambda *_: False)
+
+
 def no_adoption_of_a_primary(patch: Patch) -> None:
     """A primary that ran before the cluster managed it is kept."""
     patch.setattr(instance, "_is_usurped", lambda *_: True)
@@ -125,6 +140,9 @@ GUARDS = (
     (no_primary_on_the_kill_list, failures.primary_must_stop_without_the_store, failures.STOPPING),
     (no_confirmed_kill_list, failures.promotion_waits_for_the_heartbeat_daemon, ROLES),
     (no_demotion_of_a_usurper, failures.replica_is_promoted_by_hand, ROLES),
+    (no_protection_of_scores, failures.replica_promoted_by_hand_gives_scores, ROLES),
+    (no_exclusion_of_a_diverged_replica, failures.replica_promoted_by_hand_is_not_elected, ROLES),
+    (no_wait_for_starting_replicas, failures.all_lose_power_and_the_primary_stays_off, ROLES),
     (no_adoption_of_a_primary, failures.running_primary_is_adopted, ROLES),
     (no_compare_of_scores, failures.score_falls_while_the_grant_travels, ROLES),
     (no_last_look_at_the_score, failures.score_falls_before_the_promotion, ROLES),

@@ -17,6 +17,7 @@ class Database:
     running replica has more, and gives that one the highest score. `hangs`: the (server, action)
     pairs that time out. `late_s`: on these servers a promotion times out, and the database
     completes it so long after its beginning. `action_s`: the duration of an action, if it is slow.
+    `deposes`: while it is a primary, this server's monitor gives the other one a negative score.
     `actions` records (server, action, notice) at the beginning of each.
     """
 
@@ -25,5 +26,6 @@ class Database:
     hangs: set[tuple[str, str]] = field(default_factory=set)
     late_s: dict[str, float] = field(default_factory=dict)
     action_s: dict[str, float] = field(default_factory=dict)
+    deposes: dict[str, str] = field(default_factory=dict)
     notifies: bool = True
     actions: list[tuple[str, str, Notice | None]] = field(default_factory=list)

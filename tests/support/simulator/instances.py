@@ -67,6 +67,13 @@ class SimResourceAgent:
             change = ["-D"] if score is None else ["-v", score]
             await self._tools.answer(Call("crm_master", ["-N", server, *change], NAME))
 
+    async def depose(self, server: str) -> None:
+        """Like PAF, repeat the write until it is read back."""
+        read = Call("crm_master", ["-N", server, "-Gq"], NAME)
+        while (await self._tools.answer(read)).output.strip() != "-1000":
+            await self._tools.answer(Call("crm_master", ["-N", server, "-v", "-1000"], NAME))
+            await self.state.clock.sleep(POLL_S)
+
 
 class SimProgram(SimDriver):
     """The resource without roles. It does not start with a broken spec."""
@@ -132,6 +139,8 @@ class SimInstance(SimProgram):
         await self._clock.sleep(0.005 + self._world.rng.random() * 0.02)
         if self._running is not None and not self._running.still:
             await self._agent.publish_score(self._server)
+        if self._running and self._running.is_primary and self._server in self._database.deposes:
+            await self._agent.depose(self._database.deposes[self._server])
         running, action = self._running, self._host.memory.get("action")
         if running is not None and running.still:
             await self._clock.sleep(MONITOR_S)

@@ -1,0 +1,49 @@
+"""Keeps a replica that was promoted beside the primary from becoming the next one.
+
+It has missed the primary's writes since then, yet looks newer: PAF would elect it for its higher
+timeline. It is marked until its agent scores it again as the replica of another server.
+"""
+
+from reconciler.crm_tools.commands import Change
+from reconciler.decide.records.roles import InstanceRole
+from reconciler.decide.roles import instances
+from reconciler.decide.snapshot import Snapshot
+from reconciler.loops.crm_tools import store_change
+from reconciler.loops.state import AgentState
+
+
+class Divergence:
+    """The mark of this server's instance of a resource."""
+
+    def __init__(self, state: AgentState, group: str, resource: str) -> None:
+        self._state, self._group, self._resource = state, group, resource
+        self._unwritten: list[Change] = []
+
+    async def note_promotion(self, snapshot: Snapshot) -> None:
+        """Note a promotion by hand. Without another primary it is the operator's choice of data."""
+        if not instances.follows_a_primary(snapshot, self._group):
+            self._unwritten = [self._mark(None)]
+        else:  # the monitor has scored it as a primary
+            score = f"master-{self._resource}"
+            removals = (Change(snapshot.me, score, None, kept) for kept in (True, False))
+            self._unwritten = [self._mark("true"), *removals]
+        await self._write(snapshot)
+
+    async def review(self, snapshot: Snapshot, role: InstanceRole) -> None:
+        """Repeat the writes that have failed, or remove a mark that is no longer needed."""
+        group, me = self._group, snapshot.me
+        if not self._unwritten and instances.has_diverged(snapshot, group, me):
+            points = instances.score(snapshot, group, me)
+            is_scored = role is InstanceRole.REPLICA and points is not None and points >= 0
+            if is_scored and instances.follows_a_primary(snapshot, group):
+                await store_change(self._state, snapshot, self._resource, self._mark(None))
+        await self._write(snapshot)
+
+    def _mark(self, value: str | None) -> Change:
+        return Change(self._state.me, instances.divergence_mark(self._resource), value, kept=True)
+
+    async def _write(self, snapshot: Snapshot) -> None:
+        while self._unwritten:
+            if await store_change(self._state, snapshot, self._resource, self._unwritten[0]):
+                return
+            del self._unwritten[0]
