@@ -111,7 +111,9 @@ class RoleChanges:
             if own is not None and not changes.is_taken(snapshot, known):
                 is_planned = changes.continues(snapshot, self._group, step.operation)
                 mine = {"actor": snapshot.me, "incarnation": own.incarnation, "asked": ()}
-                if await self._write(known, **mine, operation=step.operation):
+                if await self._write(
+                    known, **mine, operation=step.operation, stage=Stage.ROLL_CALL
+                ):
                     return is_planned
             else:
                 report(f"waiting for the {known.operation} on {known.actor} to finish")

@@ -3,7 +3,8 @@
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Phase
 from reconciler.decide.records.roles import InstanceRole, Stage
-from reconciler.decide.roles.instances import follows_a_primary, status_of
+from reconciler.decide.roles.changes import is_taken
+from reconciler.decide.roles.instances import follows_a_primary, is_granted, status_of
 from reconciler.decide.servers.membership import (
     Standing,
     owned_by,
@@ -18,7 +19,12 @@ from reconciler.decide.servers.store_life import in_doubt
 from reconciler.decide.snapshot import Snapshot
 from specs.instances import instance_name, plain_name
 
-_ROLE_AFTER = {"promote": InstanceRole.PRIMARY.value, "demote": InstanceRole.REPLICA.value}
+_ROLE_AFTER = {
+    "demote": InstanceRole.REPLICA,
+    "stop": InstanceRole.STOPPED,
+    "start": InstanceRole.REPLICA,
+    "promote": InstanceRole.PRIMARY,
+}
 
 
 def is_member(snapshot: Snapshot, server: str) -> bool:
@@ -62,14 +68,9 @@ def instance_roles(snapshot: Snapshot) -> dict[str, dict[str, str]]:
             for one in status.resources if status else ():
                 if one.state == "active" and plain_name(one.name) in cloned.resources:
                     found[plain_name(one.name)][server] = one.role or "started"
-        stored = snapshot.changes.get(group)
-        change = stored.record if stored and cloned.promotable in found else None
-        if change and change.actor and change.stage is Stage.POST:
-            # The notification arrives before the status of the server that has acted.
-            if change.operation in _ROLE_AFTER:
-                found[cloned.promotable][change.actor] = _ROLE_AFTER[change.operation]
-            elif change.operation == "stop":
-                found[cloned.promotable].pop(change.actor, None)
+        if cloned.promotable in found:
+            roles = found[cloned.promotable] | _roles_in_change(snapshot, group)
+            found[cloned.promotable] = {s: r for s, r in roles.items() if r != InstanceRole.STOPPED}
     return found
 
 
@@ -80,6 +81,20 @@ def may_only_score_itself(snapshot: Snapshot, resource: str) -> bool:
     """
     found = snapshot.specs.resources.get(instance_name(resource, snapshot.me))
     return found is not None and follows_a_primary(snapshot, plain_name(found.spec.group))
+def _roles_in_change(snapshot: Snapshot, group: str) -> dict[str, str]:
+    """Return the roles that a step under way knows. Status reports can be a step behind.
+
+    A Redis replica that starts without seeing the primary would never connect to it.
+    """
+    stored = snapshot.changes.get(group)
+    if stored is None or (change := stored.record).stage is Stage.ROLL_CALL:
+        return {}
+    if change.actor != snapshot.me and not is_taken(snapshot, change):
+        return {}
+    roles = {server: role for server, role in change.roles.items() if role.is_running}
+    for operation in (*change.finished, *[change.operation] * (change.stage is Stage.POST)):
+        roles |= dict.fromkeys(getattr(change.intent, operation), _ROLE_AFTER[operation])
+    return {s: role.value for s, role in roles.items() if is_granted(snapshot, group, s)}
 
 
 def right_to_write(snapshot: Snapshot, resource: str) -> tuple[tuple[str, int], ...] | None:

@@ -1,18 +1,19 @@
 """What agents are told about a lost server. They act on it without asking the cluster again."""
 
 from collections.abc import Callable
+from typing import Any
 from xml.etree import ElementTree as ET
 
 import pytest
 
 from reconciler.crm_tools.commands import Call, Change, answer
 from reconciler.decide.records import FenceOutcome, Proof, StoreLife
-from reconciler.decide.records.roles import RoleChange, Stage
+from reconciler.decide.records.roles import InstanceRole, Intent, RoleChange, Stage
 from reconciler.decide.roles.tools import instance_roles
 from reconciler.decide.snapshot import Stored
 from reconciler.loops.crm_tools import changed, view_of
 from tests.reconciler.decide.roles_setup import primary_on, replicas
-from tests.support.decide.build import KEYS, Scene, boot
+from tests.support.decide.build import KEYS, Scene, agent, boot
 
 
 def output(scene: Scene, line: str) -> str:
@@ -102,6 +103,25 @@ def test_a_notification_sees_the_result_of_its_step(
     operation: str, stage: Stage, role: str | None
 ) -> None:
     """`redis` would wait without end for its link to a primary that has just been demoted."""
-    change = RoleChange(group="web", actor="n1", operation=operation, stage=stage)
-    scene = primary_on("n1", me="n2").put("changes", "web", change)
+    intent = Intent(demote=("n1",), stop=("n1",))
+    scene = in_step(primary_on("n1", me="n2"), operation=operation, stage=stage, intent=intent)
     assert instance_roles(scene.snapshot())["pg"].get("n1") == role
+
+
+def in_step(scene: Scene, **fields: Any) -> Scene:
+    change = RoleChange(group="web", actor="n1", incarnation=agent("n1"), **fields)
+    return scene.put("changes", "web", change)
+
+
+def test_a_start_sees_the_primary_of_its_roll_call_while_that_is_alive() -> None:
+    roles = {"n3": InstanceRole.PRIMARY}
+    scene = in_step(replicas(), operation="start", stage=Stage.PRE, roles=roles)
+    assert instance_roles(scene.snapshot())["pg"]["n3"] == "primary"
+    assert "n3" not in instance_roles(scene.fenced("n3").snapshot())["pg"]
+
+
+def test_the_step_of_a_lost_server_shows_no_primary() -> None:
+    intent = Intent(promote=("n1",))
+    scene = in_step(replicas(me="n2"), operation="promote", stage=Stage.POST, intent=intent)
+    assert instance_roles(scene.snapshot())["pg"]["n1"] == "primary"
+    assert "n1" not in instance_roles(scene.no_session("n1").snapshot())["pg"]
