@@ -202,6 +202,11 @@ def of_agent(agent: str, parameters: Mapping[str, str], resource: str) -> Footpr
     ]
     if name in ("pgsql", "pgsqlms") and parameters.get("pgdata"):
         files.append(f"{parameters.get('datadir') or parameters['pgdata']}/postmaster.pid")
+    if name == "redis":  # the agent overrides the path in the configuration file
+        folder = parameters.get("rundir", "/var/run/redis")
+        files.append(f"{folder}/{parameters.get('pidfile_name', 'redis-server.pid')}")
+    if name == "galera" and not files:
+        files.append("/var/run/mysqld/mysqld.pid")
     container = (name, parameters.get("name") or resource)
     return Footprint(
         pid_files=tuple(files), containers=(container,) if name in ("docker", "podman") else ()

@@ -43,6 +43,8 @@ def test_only_what_is_started_and_stopped_belongs_to_it(
 
 def test_parameters_name_pid_files_and_containers() -> None:
     assert of_agent("heartbeat:pgsql", {"pgdata": "/d"}, "db").pid_files == ("/d/postmaster.pid",)
+    assert of_agent("heartbeat:redis", {"rundir": "/r"}, "db").pid_files == ("/r/redis-server.pid",)
+    assert of_agent("heartbeat:galera", {}, "db").pid_files == ("/var/run/mysqld/mysqld.pid",)
     assert of_agent("site:app", {"pidfile": "/p", "rapid": "/x"}, "db").pid_files == ("/p",)
     assert of_agent("heartbeat:docker", {}, "db").containers == (("docker", "db"),)
 

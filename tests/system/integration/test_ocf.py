@@ -91,6 +91,7 @@ async def test_an_agent_starts_looks_and_stops(build: Build, tmp_path: Path) -> 
         "OCF_RESKEY_CRM_meta_timeout": "20000",
         "OCF_RESKEY_CRM_meta_on_node": "n1",
         "HA_RSCTMP": "/run/resource-agents",
+        "SHELL": "/bin/bash",
     }
     assert {name: found.get(name) for name in wanted} == wanted
     await driver.deactivate(7)
