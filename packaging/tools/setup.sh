@@ -90,6 +90,8 @@ missing_packages() {
   for package in nfs-ganesha-vfs libodbc2 odbc-mariadb odbc-postgresql; do
     dpkg -s $package >/dev/null 2>&1 || printf '%s ' $package
   done
+  have redis-server || printf 'redis-server '
+  have xmllint || printf 'libxml2-utils '
   [ -d /usr/lib/ocf/resource.d/heartbeat ] || printf 'resource-agents '
   [ -e /usr/lib/ocf/resource.d/pacemaker/Stateful ] || printf 'pacemaker-resource-agents '
   [ -e /usr/lib/ocf/resource.d/heartbeat/pgsqlms ] || printf 'resource-agents-paf '

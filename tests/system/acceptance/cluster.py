@@ -265,6 +265,8 @@ class Cluster:
             for one in group.get("instances", ())
             if (one["score"] or "-").startswith("-")
         ]
+        latest = {write.row: write for write in select(self.log.records(), Write)}
+        found += [f"{row} lacks a replica" for row, write in latest.items() if write.at_risk]
         members = status["store"]["members"]
         found += [f"no store on {one['server']}" for one in members if not one["reachable"]]
         if self.servers == PAIR and status["pair"]["state"] != "protected":

@@ -12,7 +12,10 @@ from typing import TypeVar
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """An attempt to store a number. Without `error`, `server` (if known) acknowledged it."""
+    """An attempt to store a number. Without `error`, `server` (if known) acknowledged it.
+
+    `at_risk` means that an asynchronous service has not confirmed it for all of its replicas.
+    """
 
     row: str
     at: float
@@ -20,6 +23,7 @@ class Write:
     number: int
     server: str = ""
     error: str = ""
+    at_risk: bool = False
 
 
 @dataclass(frozen=True, slots=True)

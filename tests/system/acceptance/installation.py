@@ -69,13 +69,14 @@ def _install(cluster: Cluster) -> None:
         if row.build:
             row.build(cluster.shared)
         if row.before:
-            cluster.shell(*row.before)
+            cluster.shell(row.before[0], _with_servers(cluster, row, row.before[1]))
         more = _with_servers(cluster, row, row.more_specs)
         cluster.specs[row.name] = _create(cluster, row) + more
 
 
 def _with_servers(cluster: Cluster, row: Row, text: str) -> str:
-    return text.replace("@SERVERS@", " ".join(cluster.servers_of(row)))
+    servers = cluster.servers_of(row)
+    return text.replace("@SERVERS@", " ".join(servers)).replace("@SERVERS,@", ",".join(servers))
 
 
 def _create(cluster: Cluster, row: Row) -> str:

@@ -2,7 +2,7 @@
 
 from bisect import bisect_right
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from itertools import groupby, islice
 
@@ -44,13 +44,32 @@ def judge(records: Sequence[Record], detection_s: Mapping[str, float]) -> list[V
         writes, reads = select(records, Write, row), select(records, Read, row)
         acknowledged = [write for write in writes if not write.error]
         for violations in (
-            _lost_writes(acknowledged, reads),
+            _lost_writes(_promised(writes), reads),
             _two_instances(row, running),
             _answers_from_elsewhere(row, acknowledged, running),
             _not_back(select(records, Due, row), writes, reads),
             _false_green(row, acknowledged, statuses, limit),
         ):
             found += islice(violations, 1)
+    return found
+
+
+def _promised(writes: Sequence[Write]) -> list[Write]:
+    """Return the writes that must survive, each with the time from which it must.
+
+    Replicas receive writes in order. So a write at risk is safe once a later one on the same
+    connection is; an error ends the connection.
+    """
+    found: list[Write] = []
+    at_risk: list[Write] = []
+    for write in writes:
+        if write.error:
+            at_risk = []
+        elif write.at_risk:
+            at_risk.append(write)
+        else:
+            found += [*(replace(one, until=write.until) for one in at_risk), write]
+            at_risk = []
     return found
 
 

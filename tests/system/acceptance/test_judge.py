@@ -24,6 +24,10 @@ def ack(at: int, server: str = "n1") -> Write:
     return Write("db", at, at + 0.5, at, server)
 
 
+def at_risk(at: int) -> Write:
+    return Write("db", at, at + 0.5, at, "n1", at_risk=True)
+
+
 def error(at: int) -> Write:
     return Write("db", at, at + 0.5, at, error="refused")
 
@@ -49,6 +53,7 @@ CASES: dict[Kind | None, dict[str, list[Record]]] = {
     Kind.LOST_WRITE: {
         "the last write": [ack(1), ack(2), read(3, 1)],
         "one in the middle": [ack(1), ack(2), ack(3), read(4, 1, 3)],
+        "at risk, until a later one was safe": [at_risk(1), ack(2), read(3, 2)],
         "an empty disk": [ack(1), read(2)],
         "stale data for a while": [ack(1), ack(2), read(3, 1), read(4, 1, 2)],
     },
@@ -75,6 +80,7 @@ CASES: dict[Kind | None, dict[str, list[Record]]] = {
         "flapping": [ack(1), *green(2, 8), Status(9, []), *green(10, 16)],
     },
     None: {
+        "a write at risk is lost in a failover": [at_risk(1), error(2), ack(3), read(4, 3)],
         "a failover": [
             *(runs(0, "n1"), ack(1), runs(2, "n1"), CRASH, runs(3), error(3)),
             *down("on", "stopped", "stopped", "off", "on"),

@@ -39,7 +39,8 @@ def use(row: Row, log: Log) -> None:
             connection.write(number)
             if server != server_behind(row.address):
                 server = ""
-            log.append(Write(row.name, began, time.monotonic(), number, server))
+            at_risk = connection.is_at_risk
+            log.append(Write(row.name, began, time.monotonic(), number, server, at_risk=at_risk))
             occasion = (server, log.read_request.stat().st_mtime_ns)
             if occasion != verified:
                 began = time.monotonic()

@@ -31,6 +31,9 @@ def numbers_in(data: bytes) -> set[int]:
 
 
 class Connection(ABC):
+    is_at_risk = False
+    """Whether the service has said that the last number is not on all its replicas yet."""
+
     @abstractmethod
     def __init__(self, host: str, port: int) -> None: ...
 
@@ -129,6 +132,44 @@ class _Stream(Connection):
         if len(data) < count:
             raise ConnectionError("the server closed the connection")
         return data
+
+
+class Redis(Connection):
+    """The set `ledger`. The set `servers` names all servers. Without a port, `host` is a socket."""
+
+    _WAIT_MS = 500
+
+    def __init__(self, host: str, port: int) -> None:
+        with socket.socket(socket.AF_INET if port else socket.AF_UNIX) as connection:
+            connection.settimeout(CONNECT_TIMEOUT_S)
+            connection.connect((host, port) if port else host)
+            connection.settimeout(TIMEOUT_S if port else CONNECT_TIMEOUT_S)
+            self._file = connection.makefile("rwb")  # it keeps the connection open
+
+    def write(self, number: int) -> None:
+        self.call("sadd", "ledger", number)
+        replicas = self.call("scard", "servers") - 1
+        self.is_at_risk = self.call("wait", replicas, self._WAIT_MS) < replicas
+
+    def read(self, highest: int) -> set[int]:
+        return set(map(int, self.call("smembers", "ledger")))
+
+    def close(self) -> None:
+        self._file.close()
+
+    def call(self, *words: object) -> Any:
+        self._file.write(" ".join(map(str, words)).encode() + b"\r\n")
+        self._file.flush()
+        return self._reply()
+
+    def _reply(self) -> Any:
+        line = self._file.readline()
+        kind, text = line[:1], line[1:-2]
+        if kind not in (b":", b"$", b"*") or not line.endswith(b"\r\n"):
+            raise ConnectionError(f"Redis answers {line!r}")
+        if kind == b"*":
+            return [self._reply() for _ in range(int(text))]
+        return int(text) if kind == b":" else self._file.read(int(text) + 2)[:-2]
 
 
 class Guest(_Stream):

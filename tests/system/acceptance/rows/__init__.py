@@ -6,10 +6,12 @@ from tests.system.acceptance.rows.instances import INSTANCES
 from tests.system.acceptance.rows.mirrored import MIRRORED
 from tests.system.acceptance.rows.replication import REPLICATION
 from tests.system.acceptance.rows.services import SERVICES
+from tests.system.acceptance.rows.stores import STORES
 
 LABS = {
     "mirrored": MIRRORED,
     "services": SERVICES,
+    "stores": STORES,
     "instances": INSTANCES,
     "replication": REPLICATION,
 }

@@ -15,7 +15,7 @@ from tests.system.acceptance.rows.row import EXISTING, Row, reconfigure, write_f
 
 _RELEASE = max((path.name for path in Path("/usr/lib/postgresql").glob("[0-9]*")), default="17")
 _VALUES = ", ".join(f"({number})" for number in EXISTING)
-_TABLE = f"create table ledger (n integer primary key); insert into ledger values {_VALUES}"  # noqa: S608
+TABLE = f"create table ledger (n integer primary key); insert into ledger values {_VALUES}"  # noqa: S608
 
 
 def _existing_file_system(name: str, folder: str, mib: int) -> str:
@@ -48,7 +48,7 @@ POSTGRES = Row(
         f"""
         systemctl start postgresql@{_RELEASE}-main
         runuser -u postgres -- psql -v ON_ERROR_STOP=1 -c "create user ledger password 'ledger'" \
-            -c 'create database ledger owner ledger' -c '\\c ledger' -c 'set role ledger; {_TABLE}'
+            -c 'create database ledger owner ledger' -c '\\c ledger' -c 'set role ledger; {TABLE}'
         systemctl stop postgresql@{_RELEASE}-main
         {_existing_file_system("postgres", "/var/lib/postgresql", 192)}
         """,
@@ -70,7 +70,7 @@ MARIADB = Row(
         "[mariadbd]\ndatadir = /srv/mariadb/data\nbind-address = *\n"
         "innodb_log_file_size = 8M\nskip-name-resolve",
     ),
-    after=f"""mariadb -e "create database ledger; use ledger; {_TABLE};
+    after=f"""mariadb -e "create database ledger; use ledger; {TABLE};
         grant all on ledger.* to ledger identified by 'ledger'"
     """,
     upgrade=reconfigure("mariadb-server"),

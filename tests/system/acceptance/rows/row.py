@@ -26,7 +26,8 @@ class Repair:
 class Row:
     """One workload. Scripts run under `sh -e`, and /srv is storage that all servers share.
 
-    In `install` and `more_specs`, @SERVERS@ stands for the row's servers, as in `n1 n2`.
+    In `install`, `before` and `more_specs`, @SERVERS@ stands for the row's servers, as in `n1 n2`,
+    and @SERVERS,@ for `n1,n2`.
     """
 
     name: str
