@@ -150,8 +150,13 @@ class Instance:
                 self._may_be_promoting = True
                 self.restart("its promotion did not succeed", failed=not is_single)
                 raise
-            self.set_role(InstanceRole.PRIMARY)
+            if is_single:
+                self.set_role(InstanceRole.PRIMARY)
+            else:  # `galera` also reports a success when it finds no cluster to join
+                self.set_role(await self.driver.check_role(permit, periodic=True))
         self._checked_at = float("-inf")
+        if not is_single and self.role is not InstanceRole.PRIMARY:
+            return
         took = round((self._state.clock.now() - began) * 1000, 1)
         self._state.events.emit(
             "instance_promoted", group=self.group, resource=self.name, duration_ms=took
@@ -246,6 +251,8 @@ class Instance:
                 continue
             is_led = bool(primaries(snapshot, self.group)) or self.changes.is_under_way
             is_led = is_led and not self._awaits_scores(snapshot, every_s)
+            if self.resource.spec.runs == ALL_PRIMARY:  # a replica gets its score in the monitor
+                is_led = self.role is not InstanceRole.REPLICA
             if (pause := pause_revision(snapshot, self.group)) != self.checked_pause:
                 # `resume` rewrites the pause and waits for this. Otherwise the owner could promote
                 # its instance beside one that was promoted by hand since the last monitor.

@@ -31,7 +31,7 @@ from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.database import BROKEN, NAME
 from tests.support.simulator.faults import change
 from tests.support.simulator.play import until
-from tests.support.simulator.scenarios import ask, expect
+from tests.support.simulator.scenarios import ask, expect, ownership
 
 MOVE, START, STOP = OperationKind.MOVE, OperationKind.START, OperationKind.STOP
 
@@ -208,6 +208,16 @@ async def all_are_primaries(cluster: SimCluster) -> None:
     await reach(cluster, "RPP", "n3")
 
 
+async def promotion_is_declined(cluster: SimCluster) -> None:
+    """Only the monitor shows that the instance has not joined. It must not get the address."""
+    cluster.world.database.declines.add("n1")
+    power_on(cluster)
+    await reach(cluster, "RPP", "n2", within_s=90.0)
+    expect(ownership(cluster, "a").epoch == 1, "the group was never given to n1")
+    cluster.world.database.declines.clear()
+    await reach(cluster, "PPP", "n2")
+
+
 async def another_group_needs_an_instance(cluster: SimCluster) -> None:
     await begin(cluster)
     change_group(cluster, "b", withInstance=[{"group": "a"}])
@@ -304,6 +314,7 @@ STORIES = (
     (rolling_restart_with_a_broken_spec, CLONES),
     (address_follows_healthy_instances, CLONES),
     (all_are_primaries, PEERS),
+    (promotion_is_declined, PEERS),
     (another_group_needs_an_instance, CLONES),
     (runs_changes, ROLES),
     (all_primary_becomes_primary_replica, PEERS),

@@ -18,6 +18,7 @@ class Database:
     pairs that time out. `late_s`: on these servers a promotion times out, and the database
     completes it so long after its beginning. `action_s`: the duration of an action, if it is slow.
     `deposes`: while it is a primary, this server's monitor gives the other one a negative score.
+    `declines`: on these servers a promotion reports a success and does nothing, as `galera` can.
     `actions` records (server, action, notice) at the beginning of each.
     """
 
@@ -27,5 +28,6 @@ class Database:
     late_s: dict[str, float] = field(default_factory=dict)
     action_s: dict[str, float] = field(default_factory=dict)
     deposes: dict[str, str] = field(default_factory=dict)
+    declines: set[str] = field(default_factory=set)
     notifies: bool = True
     actions: list[tuple[str, str, Notice | None]] = field(default_factory=list)
