@@ -1,7 +1,8 @@
 """Restarts a group or a resource in place, as a stop operation followed by a start operation.
 
 The cluster treats the two operations as unrelated. If the caller exits between them, the target
-stays stopped. So every error message says in which state the target was left.
+stays stopped. So every error message says in which state the target was left. Only a
+resource with instances has a single operation, which the coordinator carries out.
 """
 
 import asyncio
@@ -44,6 +45,12 @@ async def restart(
         raise UsageError(f"restart takes group/NAME or resource/NAME, not {ref.short}")
     await require(connection, ref)
     cluster = await read_cluster_state(connection, KINDS, types)
+    if ref.kind == "Resource" and cluster.specs is not None:
+        spec = cluster.specs.resources[ref.name].spec
+        if spec.runs != ONCE:
+            servers = cluster.specs.eligible_servers(spec.group)
+            note(f"restarting the instances of group/{spec.group}, one server at a time")
+            return await _in_turns(connection, ref, why, timeout_s, len(servers))
     owner = _restartable_on(cluster, ref, preempt)
     instances = cluster.group(ref.name).instances if ref.kind == "Group" else ()
     others = (one.server for one in instances if one.expected and one.server != owner)
@@ -77,6 +84,19 @@ async def restart(
     return started
 
 
+async def _in_turns(
+    connection: Connection, ref: Ref, why: str, timeout_s: float, count: int
+) -> Operation:
+    """Have the coordinator restart `count` instances, which goes on if the caller exits."""
+    number = await request(connection, OperationKind.RESTART, ref.short, why=why, for_s=timeout_s)
+    ended = await finished(connection, number, timeout_s * (count + 1))
+    if ended.phase is OperationPhase.DONE:
+        return ended
+    text, next_command = reason_of(ended)
+    word, code = ("failed", ExitCode.FAILED) if ended.begun else ("refused", ExitCode.REFUSED)
+    raise Failure(f"{word}: {text}", code, next_command)
+
+
 def _restartable_on(cluster: ClusterState, ref: Ref, preempt: bool) -> str:
     """Return the server that runs the target.
 
@@ -84,14 +104,7 @@ def _restartable_on(cluster: ClusterState, ref: Ref, preempt: bool) -> str:
     """
     records, group = cluster.records, ref.name
     if ref.kind == "Resource" and cluster.specs is not None:
-        spec = cluster.specs.resources[ref.name].spec
-        group = spec.group
-        if spec.runs != ONCE:
-            text = (
-                f"refused: {ref.short} runs on every server, and restarts only with its group, "
-                "on all servers at once"
-            )
-            raise Failure(text, ExitCode.REFUSED, f"clusterctl restart group/{group}")
+        group = cluster.specs.resources[ref.name].spec.group
     owned = records.groups.get(group)
     if owned is None or owned.owner is None or owned.wanted is Wanted.OFFLINE:
         text = f"refused: group/{group} is not running"

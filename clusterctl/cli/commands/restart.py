@@ -31,6 +31,10 @@ def command(
     The restart is refused (exit 5) if the target is not running, or if its server could not start
     it again. If this command is interrupted or times out during the stop, the target stays stopped
     until you run `clusterctl start`. -o json prints the start operation.
+
+    For a resource that runs on every server, all instances of its group restart, one server at a
+    time. The group moves away before its owner's turn, which is the last. The restart halts at the
+    first failure, or if a turn exceeds --timeout, and goes on if this command is interrupted.
     """
     target = object_of(cli, ref, ("Group", "Resource"))
 

@@ -57,6 +57,8 @@ def why_not(snapshot: Snapshot, operation: Operation) -> str | Advice | None:
     if operation.kind in MIRROR_KINDS:
         begun = operation.phase is not OperationPhase.PENDING
         return f"{operation.kind.value} {operation.target} has already begun" if begun else None
+    if operation.kind is OperationKind.RESTART:
+        return None  # the instance whose turn it is starts again by itself
     if scope == "resource":
         opposite = "start" if operation.kind is OperationKind.STOP else "stop"
         text = (

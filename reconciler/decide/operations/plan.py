@@ -11,6 +11,7 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.operations.drill_requests import drill_step
 from reconciler.decide.operations.fence_requests import confirm_step, fence_step
 from reconciler.decide.operations.group_order import others_before, wait_step
+from reconciler.decide.operations.instance_restart import restart_step
 from reconciler.decide.operations.mirror_requests import mirror_step
 from reconciler.decide.operations.paused import refusal_by_pause
 from reconciler.decide.operations.prepared_moves import waits_for_target
@@ -109,6 +110,8 @@ def plan_operations(
             first = operation.target not in started
             started |= set() if others_before(snapshot, operation) else {operation.target}
             step = _group_step(snapshot, keys, stored) if first else None
+        elif operation.kind is OperationKind.RESTART:
+            step = restart_step(snapshot, keys, stored)
         elif operation.kind is OperationKind.BYPASS_BARRIER:
             bypass = operation.id
             step = finish(snapshot, keys, stored, True, "startup barrier bypassed")

@@ -29,7 +29,9 @@ def group_of(snapshot: Snapshot, operation: Operation) -> str:
     if scope != "resource":
         return name
     resource = snapshot.specs.resources.get(name)
-    return resource.spec.group if resource else ""
+    if resource is not None:
+        return resource.spec.group
+    return next((g for g, one in snapshot.specs.cloned.items() if name in one.resources), "")
 
 
 @memoized

@@ -101,7 +101,10 @@ def unsuitable_owner(case: GroupCase, record: Ownership) -> Cause | GroupPlan | 
     due = [name for name in needed if instances.next_to_restart(snapshot, name) == owner]
     down = {name: why for name in needed if (why := instances.why_down(snapshot, name, owner))}
     reasons = [*down.values(), *mismatches(snapshot, group, owner, "require")]
-    reasons += [f"the instance of group {name} restarts with a changed spec" for name in due]
+    reasons += [
+        f"the instance of group {name} restarts {instances.restart_reason(snapshot, name, owner)}"
+        for name in due
+    ]
     if not reasons:
         return None
     text = f"on {owner}, {reasons[0].removesuffix(' there')}"

@@ -63,7 +63,7 @@ def _running(case: GroupCase, record: Ownership) -> GroupPlan:
             text = f"group {here[0]} needs it, and no other server can run that group"
             return GroupPlan(verdict=verdict_of(case, Phase.ONLINE, (text,), stranded=True))
     elif instances.next_to_restart(snapshot, group) == server:
-        cause = Cause("its spec has changed")
+        cause = Cause(f"it restarts {instances.restart_reason(snapshot, group, server)}")
         here = [name for name in here if _can_leave(case, name)]
     else:
         return _staying(case)
@@ -74,8 +74,11 @@ def _running(case: GroupCase, record: Ownership) -> GroupPlan:
 
 def _staying(case: GroupCase) -> GroupPlan:
     snapshot, group = case.snapshot, plain_name(case.name)
-    is_outdated = instances.is_outdated(snapshot, group, server_of(case.name))
-    if not is_outdated or (why := instances.why_no_restart(snapshot, group)) is None:
+    status = instances.status_of(snapshot, group, server_of(case.name))
+    if (
+        not (status and status.outdated)
+        or (why := instances.why_no_restart(snapshot, group)) is None
+    ):
         return GroupPlan(verdict=quiet(case))
     text = f"it runs with its previous spec until all instances are healthy: {why}"
     return GroupPlan(verdict=verdict_of(case, Phase.ONLINE, (text,)))

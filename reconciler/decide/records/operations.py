@@ -26,6 +26,7 @@ class OperationKind(StrEnum):
     MIRROR_DISCARD = "mirror-discard"
     MIRROR_PROMOTE = "mirror-promote"
     FENCE_DRILL = "fence-drill"
+    RESTART = "restart"  # of instances; anything else is restarted by a stop and a start
 
 
 class OperationPhase(StrEnum):
@@ -68,6 +69,7 @@ class Operation(RequestedRecord):
     limit: int | None = None
     waits_since_wall: float = 0.0
     level: int | None = None  # the only fence level that a drill uses
+    epochs: dict[str, int] | None = None  # by server, those of the instances that a restart ends
 
     @property
     def is_open(self) -> bool:

@@ -207,7 +207,7 @@ def why_down(snapshot: Snapshot, group: str, server: str) -> str | None:
     return why_unhealthy(snapshot, group, server)
 
 
-def _in_service(snapshot: Snapshot, group: str) -> Iterator[str]:
+def in_service(snapshot: Snapshot, group: str) -> Iterator[str]:
     for server in snapshot.specs.servers_of(group):
         is_online = standing(snapshot, server) is Standing.ONLINE
         if is_online and why_unwanted(snapshot, group, server) is None:
@@ -215,8 +215,30 @@ def _in_service(snapshot: Snapshot, group: str) -> Iterator[str]:
 
 
 def is_outdated(snapshot: Snapshot, group: str, server: str) -> bool:
+    """Return whether the instance must restart, for a changed spec or an operator's `restart`."""
     status = status_of(snapshot, group, server)
-    return status is not None and bool(status.outdated)
+    if status is None:
+        return False
+    return bool(status.outdated) or (status.group, status.epoch) in _asked_to_restart(snapshot)
+
+
+@memoized
+def _asked_to_restart(snapshot: Snapshot) -> set[tuple[str, int]]:
+    """Return the (derived group, epoch) pairs that open `restart` operations are to end."""
+    return {
+        (instance_name(group, server), epoch)
+        for stored in snapshot.operations.values()
+        if stored.record.epochs and stored.record.is_open
+        for group, cloned in snapshot.specs.cloned.items()
+        if stored.record.target.removeprefix("resource/") in cloned.resources
+        for server, epoch in stored.record.epochs.items()
+    }
+
+
+def restart_reason(snapshot: Snapshot, group: str, server: str) -> str:
+    """Return why an outdated instance restarts, as the end of a sentence."""
+    status = status_of(snapshot, group, server)
+    return "with a changed spec" if status and status.outdated else "at an operator's request"
 
 
 def _why_not_caught_up(snapshot: Snapshot, group: str, server: str) -> str | None:
@@ -227,17 +249,15 @@ def _why_not_caught_up(snapshot: Snapshot, group: str, server: str) -> str | Non
     has_successor = any(
         role_of(snapshot, group, other) == InstanceRole.REPLICA
         and why_unpromotable(snapshot, group, other) is None
-        for other in _in_service(snapshot, group)
+        for other in in_service(snapshot, group)
     )
     is_spare = has_successor and score(snapshot, group, server) == -math.inf
     return None if is_spare else why_unpromotable(snapshot, group, server)
 
 
 def why_no_restart(snapshot: Snapshot, group: str) -> str | None:
-    """Explain why no instance may be restarted for a changed spec now; None if one may."""
-    reports = {
-        server: status_of(snapshot, group, server) for server in _in_service(snapshot, group)
-    }
+    """Explain why no instance may be restarted now; None if one may."""
+    reports = {server: status_of(snapshot, group, server) for server in in_service(snapshot, group)}
     changed_at = min((one.revision for one in reports.values() if one and one.outdated), default=0)
     for server, status in reports.items():
         why = why_unhealthy(snapshot, group, server)
@@ -254,11 +274,11 @@ def why_no_restart(snapshot: Snapshot, group: str) -> str | None:
 
 @memoized
 def next_to_restart(snapshot: Snapshot, group: str) -> str | None:
-    """Return the server whose turn it is to restart its instance for a changed spec, if any.
+    """Return the server whose turn it is to restart its outdated instance, if any.
 
     The owner comes last, and nobody has a turn while any instance is unhealthy.
     """
-    outdated = [s for s in _in_service(snapshot, group) if is_outdated(snapshot, group, s)]
+    outdated = [s for s in in_service(snapshot, group) if is_outdated(snapshot, group, s)]
     if not outdated or why_no_restart(snapshot, group) is not None:
         return None
     stored = snapshot.ownerships.get(group)
@@ -271,7 +291,8 @@ def ruled_out_by_instances(snapshot: Snapshot, group: str, server: str) -> str |
         if (why := why_unhealthy(snapshot, needed, server)) is not None:
             return why
         if next_to_restart(snapshot, needed) == server:
-            return f"the instance of group {needed} is about to restart with a changed spec"
+            why = restart_reason(snapshot, needed, server)
+            return f"the instance of group {needed} is about to restart {why}"
     if not has_one_primary(snapshot, group):
         return None
     stored = snapshot.ownerships.get(group)

@@ -162,10 +162,15 @@ def test_why_shows_scores_labels_and_attributes(db: FakeCluster) -> None:
     assert told["more"]["placement on n2"].startswith("attribute pingd is not set (required")
 
 
-def test_a_single_instance_is_not_restarted(db: FakeCluster) -> None:
-    result = db.run("restart", "resource/pg")
-    assert (result.code, db.operations()) == (5, [])
-    assert "clusterctl restart group/db" in result.err
+def test_the_restart_of_instances_is_one_operation(db: FakeCluster) -> None:
+    db.answers["restart"] = True, "restarted on n1, n2, n3"
+    result = db.run("restart", "resource/pg", "--timeout", "5s")
+    assert (result.code, "restarted on n1, n2, n3" in result.out) == (0, True)
+    assert [(one.target, one.for_s) for one in db.operations()] == [("resource/pg", 5.0)]
+    db.answers["restart"] = False, "the restart has halted"
+    assert db.run("restart", "pg").code == 6
+    db.answers, db.refuses = {}, {"restart": "n2 is not healthy"}
+    assert db.run("restart", "pg").code == 5
 
 
 def test_plan_names_the_group_and_its_servers(db: FakeCluster) -> None:

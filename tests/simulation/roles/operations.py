@@ -31,9 +31,10 @@ from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.database import BROKEN, NAME
 from tests.support.simulator.faults import change
 from tests.support.simulator.play import until
-from tests.support.simulator.scenarios import ask, expect, ownership
+from tests.support.simulator.scenarios import ask, expect, operation, ownership
 
 MOVE, START, STOP = OperationKind.MOVE, OperationKind.START, OperationKind.STOP
+RESTART = OperationKind.RESTART
 
 
 async def first_start_waits_for_the_best_score(cluster: SimCluster) -> None:
@@ -179,6 +180,48 @@ async def rolling_restart_with_a_broken_spec(cluster: SimCluster) -> None:
     await until(cluster, is_done, "all have restarted")
 
 
+async def restart_takes_turns(cluster: SimCluster) -> None:
+    """Each instance restarts once, the owner's last."""
+    start = await begin(cluster)
+    await until(cluster, cluster.is_converged, "all run")
+    number = cluster.operate(RESTART, f"resource/{NAME}")
+
+    def has_ended() -> bool:
+        expect(roles(cluster).count("-") <= 1, f"one at a time: {roles(cluster)}")
+        return not getattr(operation(cluster, number), "is_open", True)
+
+    await until(cluster, has_ended, "the restart ends")
+    expect(bool(lines_since(cluster, start, "were restarted on n1, n2, n3")), "it succeeds")
+    expect(cluster.is_converged(), f"all run when it ends: {roles(cluster)}")
+    stops = [
+        line.split()[2] for line in lines_since(cluster, start, "resource=pg@") if " down " in line
+    ]
+    expect(stops == ["server=n2", "server=n3", "server=n1"], f"each stops once: {stops}")
+
+
+async def restart_halts(cluster: SimCluster) -> None:
+    """It ends at a failure, and at a replica that gets no score; the primary is left alone."""
+    await begin(cluster)
+    cluster.world.cannot_start.add("pg@n2")
+    ended = await ask(cluster, RESTART, f"resource/{NAME}")
+    expect(
+        "n2 has failed" in ended.result and "not restarted: n1, n3" in ended.result, ended.result
+    )
+    refused = await ask(cluster, RESTART, f"resource/{NAME}")
+    expect(not refused.begun and "on n2" in refused.result, refused.result)
+    expect("@" not in ended.result + refused.result, "no derived name shows")
+    cluster.world.cannot_start.clear()
+    await reach(cluster, "PRR", "n1")
+    await asyncio.sleep(2.0)
+    cluster.world.database.scores["n2"] = "-1"
+    number = cluster.operate(RESTART, f"resource/{NAME}", for_s=12.0)
+    told = lambda: getattr(operation(cluster, number), "result", "")  # noqa: E731
+    await until(cluster, lambda: "on n2, its promotion score is -1" in told(), "it gives up")
+    cluster.world.database.scores.clear()
+    await stays(cluster, lambda: roles(cluster), "what runs", 8.0)
+    expect(not {"stop n1", "stop n3"} & {*actions(cluster)}, str(actions(cluster)))
+
+
 async def address_follows_healthy_instances(cluster: SimCluster) -> None:
     start = await begin(cluster)
     await succeed(cluster, MOVE, to="n2")
@@ -312,6 +355,10 @@ STORIES = (
     (rolling_restart, PEERS),
     (rolling_restart_with_a_broken_spec, ROLES),
     (rolling_restart_with_a_broken_spec, CLONES),
+    (restart_takes_turns, ROLES),
+    (restart_takes_turns, CLONES),
+    (restart_takes_turns, PEERS),
+    (restart_halts, ROLES),
     (address_follows_healthy_instances, CLONES),
     (all_are_primaries, PEERS),
     (promotion_is_declined, PEERS),

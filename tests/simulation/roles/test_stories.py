@@ -11,6 +11,7 @@ QUICK = (
     operations.move_is_a_switchover,
     operations.address_follows_healthy_instances,
     operations.resource_is_deleted,
+    operations.restart_halts,
     failures.server_of_the_primary_dies,
     failures.primary_is_isolated,
     failures.promote_completes_late,
