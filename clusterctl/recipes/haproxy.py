@@ -5,10 +5,17 @@ import click
 from clusterctl.recipes._recipe import Basics, Piece, Recipe, Step, recipe
 
 _ALL_ADDRESSES = "all addresses, because only one server has the floating address"
-_RUNS = (
-    "The address goes only to a server whose HAProxy is healthy. The cluster does not synchronise "
-    "/etc/haproxy: change it on each server, and run `systemctl reload haproxy` there."
+_RUNS = "The address goes only to a server whose HAProxy is healthy."
+_RELOADS = (
+    "A standby's HAProxy runs with its own copy of the configuration until the group starts "
+    "there. This script then reloads it, if the files have changed."
 )
+_RELOAD = """\
+#!/bin/sh
+changed=$(find /etc/haproxy -newer /run/haproxy.pid) && [ -z "$changed" ] && exit 0
+# A failover would bring the same files, so a wrong configuration must not fail the group.
+systemctl reload haproxy.service || echo "HAProxy keeps its previous configuration" >&2
+"""
 
 
 @recipe()
@@ -25,7 +32,7 @@ _RUNS = (
     default="once",
     show_default=True,
     help="With everywhere, HAProxy runs on each server and only the address moves, which is "
-    "faster. You then keep its configuration the same on all servers yourself.",
+    "faster. A server gets the newest configuration together with the address.",
 )
 def command(basics: Basics, port: int, runs: str) -> Recipe:
     """Print a group with HAProxy and its address.
@@ -35,16 +42,16 @@ def command(basics: Basics, port: int, runs: str) -> Recipe:
     """
     about = "The systemd service of HAProxy."
     if runs == "everywhere":
-        # A `config-sync` writes files only where the group starts, after HAProxy has read them.
         where, host = "on every server", "127.0.0.1"
-        proxy = [basics.service("haproxy.service", "proxy", about, {"runs": _RUNS}, runs=runs)]
+        reload = {"group": basics.name, "type": "script", "start": {"text": _RELOAD}}
+        proxy = [
+            basics.service("haproxy.service", "proxy", about, {"runs": _RUNS}, runs=runs),
+            Piece("Resource", basics.named("reload"), reload, _RELOADS),
+        ]
         steps = _steps(_ALL_ADDRESSES, f":::{port} v4v6" if ":" in basics.host else f":{port}")
     else:
         where, host = "on one server at a time", basics.url_host
-        proxy = [
-            basics.config("/etc/haproxy", "*.dpkg-*"),
-            basics.service("haproxy.service", "proxy", about),
-        ]
+        proxy = [basics.service("haproxy.service", "proxy", about)]
         steps = _steps("the floating address", f"{basics.host}:{port}")
     return Recipe(
         f"Group {basics.name}: HAProxy at {basics.host}, {where}.",
@@ -52,6 +59,7 @@ def command(basics: Basics, port: int, runs: str) -> Recipe:
         (
             basics.group(),
             basics.floating_ip(),
+            basics.config("/etc/haproxy", "*.dpkg-*"),
             *proxy,
             Piece(
                 "Monitor",

@@ -2,6 +2,8 @@
 
 import functools
 import json
+import os
+import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -11,6 +13,7 @@ from ruamel.yaml import YAML
 from clusterctl import recipes
 from clusterctl.app import run
 from clusterctl.client.connection import CliContext, discover_types
+from reconciler.resources._footprint import gaps
 from tests.support.recipes.create_setup import TWO
 
 AT = ("--address", "10.0.0.9/24")
@@ -97,6 +100,26 @@ def test_a_web_server_gets_other_files_only_on_request(capsys: pytest.CaptureFix
     listed = json.loads(created(capsys, "web", "shop", *AT, "--config", "/etc/nginx", "-o", "json"))
     (paths,) = (one["spec"]["paths"] for one in listed["items"] if "paths" in one["spec"])
     assert [one["path"] for one in paths] == ["/etc/nginx"]
+
+
+@pytest.mark.parametrize(("read_at", "reloads"), [(2000, False), (500, True), (None, True)])
+def test_haproxy_everywhere_reloads_the_files_that_came_with_the_group(
+    read_at: int | None, reloads: bool, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    listed = created(capsys, "haproxy", "web", *AT, "--runs", "everywhere", "-o", "json")
+    specs = {one["metadata"]["name"]: one["spec"] for one in json.loads(listed)["items"]}
+    assert specs["web-config"]["paths"][0]["path"] == "/etc/haproxy"
+    files, pid = tmp_path / "haproxy.cfg", tmp_path / "pid"
+    for path, at in ((files, 1000), (pid, read_at)):
+        if at is not None:
+            path.touch()
+            os.utime(path, (at, at))
+    script = specs["web-reload"]["start"]["text"]
+    assert gaps(script) == ()
+    script = script.replace("/etc/haproxy", str(files)).replace("/run/haproxy.pid", str(pid))
+    refusing = 'systemctl() { echo "$@"; return 1; }\n'
+    done = subprocess.run(["sh", "-c", refusing + script], capture_output=True, check=True)
+    assert done.stdout == (b"reload haproxy.service\n" if reloads else b"")
 
 
 @pytest.mark.parametrize("name", ["123", "null", "1e3", "0x10", "true", "a" * 40])
