@@ -11,6 +11,7 @@ from enum import StrEnum
 from typing import Any
 
 from clusterctl.planning.doctor.pair_advice import after_a_power_cut, has_mirrors
+from clusterctl.planning.doctor.raw_disks import raw_disk_risks
 from clusterctl.planning.doctor.stall_advice import findings
 from clusterctl.planning.rules.fence_rules import (
     advice_without_fence,
@@ -635,6 +636,17 @@ def _mirrors(context: CheckContext) -> Iterator[Check]:
         yield Check("mirrors", "cluster", result, text, next_command)
 
 
+def _raw_disks(context: CheckContext) -> Iterator[Check]:
+    specs = context.specs
+    for name in sorted(name for name, one in specs.resources.items() if one.spec.raw_volumes()):
+        group = specs.resources[name].spec.group
+        risks = list(raw_disk_risks(specs, name, context.facts))
+        yield from (Check("raw-disks", group, Result.WARN, *risk) for risk in risks)
+        if not risks:
+            text = f"no server reports another use of the devices of {name}"
+            yield Check("raw-disks", group, Result.PASS, text)
+
+
 def _relations(context: CheckContext) -> Iterator[Check]:
     """Check that each group with colocation or anti-affinity rules has a failover target."""
     specs, relations = context.specs, relations_of(context.specs.groups)
@@ -747,6 +759,7 @@ CHECKS: tuple[Callable[[CheckContext], Iterator[Check]], ...] = (
     _boot_time,
     _nvme_hosts,
     _mirrors,
+    _raw_disks,
     _relations,
     _readiness,
     _instances,

@@ -91,7 +91,7 @@ def _watchdogs(proposal: Proposal, facts: Mapping[str, ServerFacts]) -> Iterator
         yield item.problem(("spec", "watchdog", "timeout"), text, "W0613")
 
 
-def _devices(server: str, specs: SpecSet, resource: Resource) -> list[Use]:
+def devices_on(server: str, specs: SpecSet, resource: Resource) -> list[Use]:
     """Return the devices that the resource uses on this server.
 
     For a hybrid disk, that is only the device of this server's server group.
@@ -110,7 +110,7 @@ def _on(
     facts: StorageFacts | None,
     old: SpecSet,
 ) -> Iterator[SpecProblem]:
-    devices = _devices(server, specs, resource)
+    devices = devices_on(server, specs, resource)
     points = [use for use in resource.spec.uses() if use.is_mount_point]
     if facts is None:
         if devices:
@@ -163,7 +163,7 @@ def _too_small(
         return
     servers = specs.eligible_servers(resource.spec.group)
     needed = mirror.size + (SHARED_METADATA if resource.spec.mirrored_groups() else 0)
-    for use in _devices(server, specs, resource):
+    for use in devices_on(server, specs, resource):
         known = sides if mirror.two_servers else {}
         disks = {s: mirror.device_on(s) or use.name for s in servers}
         rooms = {s: room_of(s, name, disks[s], facts, known) for s in servers}

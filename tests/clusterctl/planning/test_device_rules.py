@@ -1,5 +1,7 @@
 """What servers say of their disks stops an apply that would use them twice, with file and line."""
 
+import json
+
 import pytest
 
 from reconciler.decide.records import MirrorRecord, ServerFacts
@@ -210,3 +212,21 @@ def test_a_physical_volume_may_become_a_disk_without_a_file_system(told: FakeClu
     assert (status, "which must no longer use it" in errors, FAILS in errors) == (0, True, False)
     tell(told, "n2", GOOD.model_copy(update={"use": "swap space", "holds": "swap"}))
     assert "[E0312]" in applied(told, raw)[1]
+
+
+def test_doctor_names_what_could_use_a_raw_disk_outside_the_cluster(told: FakeCluster) -> None:
+    def findings() -> list[tuple[str, str, str]]:
+        checks = json.loads(told.run("doctor", "-o", "json").out)
+        return [(c["result"], c["reason"], c["next"]) for c in checks if c["id"] == "raw-disks"]
+
+    raw = SHARED.replace("mountPoint: /srv", "fileSystem: none")
+    assert told.run("apply", "--yes", told.file("raw.yaml", raw)).code == 0
+    assert [result for result, _, _ in findings()] == ["PASS"]
+    volume = {"use": "an LVM physical volume", "holds": "LVM2_member"}
+    tell(told, "n2", GOOD.model_copy(update=volume))
+    ((result, text, then),) = findings()
+    assert (result, then) == ("WARN", "on n2: clusterctl volume gate")
+    assert "/dev/vg0/data of data is an LVM physical volume on n2" in text
+    told.remove(KEYS.group("web"))
+    assert told.run("delete", "resource/web-server", "--yes").code == 0
+    assert "no resource of group web uses data" in findings()[0][1]

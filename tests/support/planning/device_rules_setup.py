@@ -20,5 +20,5 @@ GOOD = Device(names=("/dev/dm-0", "/dev/vg0/data"), size=64 << 20, holds="ext4")
 
 def tell(cluster: FakeCluster, server: str, *devices: Device, **more: object) -> None:
     storage = StorageFacts.model_validate({"devices": devices, **more})
-    facts = ServerFacts(server=server, boot_id="b", storage=storage)
+    facts = ServerFacts(server=server, boot_id=f"boot-{server}", storage=storage)
     cluster.put(KEYS.server_facts(server), facts)
