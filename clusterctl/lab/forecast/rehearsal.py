@@ -81,7 +81,7 @@ class Rehearsal:
             text = f"refused: two servers in a lab are always a protected pair, but here {lack}"
             raise Failure(text, ExitCode.REFUSED, "clusterctl simulate")
         self._subject, self._faults, self._watch_s, self._say = subject, faults, watch_s, say
-        self._stand_ins = StandIns(specs)
+        self._stand_ins = StandIns(specs, subject.records)
         self._names = self._stand_ins.names
         self._cuts: list[Cut] = self._stand_ins.cuts(faults)
         self._forecast = simulate(subject, faults)

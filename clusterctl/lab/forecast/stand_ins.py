@@ -6,6 +6,7 @@ commands, scripts, devices, secrets and fence devices are never copied into a la
 
 import itertools
 import json
+import math
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -18,12 +19,15 @@ from clusterctl.client.failure import UsageError
 from clusterctl.forecast.scenario import Faults, addresses_of, network_of
 from clusterctl.lab import handover, plan
 from clusterctl.lab.faults import Cut
+from clusterctl.views.instances import attributes_on
+from clusterctl.views.stored import StoredRecords
 from reconciler.decide.local.ordering import dependencies
 from reconciler.decide.snapshot import Specs
 from reconciler.loops.start_order import ordered
 from specs.document import API_VERSION
-from specs.instances import is_instance
+from specs.instances import EVERYWHERE, is_instance, plain_name
 from specs.monitor import MonitorSpec
+from specs.placement import number_of
 
 PROGRAM = str(Path(__file__).with_name("in_lab.py"))
 SPARE_PORT = 9
@@ -35,10 +39,13 @@ _OF_RECOVERIES = ("restarts", "failovers", "finalAction")
 
 
 class StandIns:
-    """The lab's version of a cluster. `names` maps each real server to its lab server."""
+    """The lab's version of a cluster. `names` maps each real server to its lab server.
 
-    def __init__(self, specs: Specs) -> None:
-        self._specs = specs
+    `records` supply the attributes and promotion scores that resource agents have set.
+    """
+
+    def __init__(self, specs: Specs, records: StoredRecords | None = None) -> None:
+        self._specs, self._records = specs, records or StoredRecords()
         self.names = {name: f"n{number}" for number, name in enumerate(sorted(specs.servers), 1)}
         following = {name for name, pairing in specs.pairings.items() if pairing.follows}
         self.groups = sorted(g for g in specs.groups.keys() - following if not is_instance(g))
@@ -91,9 +98,19 @@ class StandIns:
         """Return the specs of the lab by "Kind/name"."""
         objects = [*self._machines(lab), *(o for g in self.groups for o in self._group(lab, g))]
         objects += [("Monitor", name, self._ping(lab, spec)) for name, spec in self.pings.items()]
+        labels: dict[tuple[str, str], dict[str, dict[str, str]]] = {}
+        for label, _, servers in (one for group in self.groups for one in self._rules(group)):
+            for server in servers:
+                own = labels.setdefault(("Server", self.names[server]), {"labels": {}})
+                own["labels"][label] = "met"
         return {
             f"{kind}/{name}": json.dumps(
-                {"apiVersion": API_VERSION, "kind": kind, "metadata": {"name": name}, "spec": spec}
+                {
+                    "apiVersion": API_VERSION,
+                    "kind": kind,
+                    "metadata": {"name": name, **labels.get((kind, name), {})},
+                    "spec": spec,
+                }
             )
             for kind, name, spec in objects
         }
@@ -121,14 +138,13 @@ class StandIns:
 
     def _group(self, lab: plan.Plan, group: str) -> Iterator[_Object]:
         rules = self._specs.groups[group].spec
-        if rules.placement or rules.with_instance or group in self._specs.cloned:
-            raise UsageError(
-                f"a lab cannot stand in for group {group}, which uses `runs`, `placement` or "
-                "`withInstance`; use clusterctl simulate"
-            )
         spec = rules.model_dump(mode="json", by_alias=True, exclude_defaults=True)
         if rules.server_groups is None:
-            spec["servers"] = [self.names[name] for name in self._specs.servers_of(group)]
+            scores = self._scores(group)
+            ranked = sorted(self._specs.servers_of(group), key=lambda name: -scores.get(name, 0.0))
+            spec["servers"] = [self.names[name] for name in ranked]
+        if placement := self._placement(group):
+            spec["placement"] = placement
         if (proofs := self._proofs(group)) != list(rules.proofs):
             spec["proofs"] = proofs
         yield "Group", group, spec
@@ -150,6 +166,52 @@ class StandIns:
             for part, called in zip(parts, itertools.chain([name], more), strict=False):
                 yield "Resource", called, part | {"group": group, "dependsOn": sorted(needs[name])}
         yield "Resource", next(more), program("") | {"group": group, "dependsOn": sorted(resources)}
+        for name in self._specs.cloned[group].resources if group in self._specs.cloned else ():
+            called = next(more) if name in resources else name  # its role has the name
+            yield "Resource", called, program(name) | {"group": group, "runs": EVERYWHERE}
+
+    def _scores(self, group: str) -> dict[str, float]:
+        """Return the promotion scores of a group with one primary, by server."""
+        cloned = self._specs.cloned.get(group)
+        if cloned is None or not cloned.one_primary:
+            return {}
+        found = {
+            server: number_of(
+                attributes_on(server, self._records).get(f"master-{cloned.promotable}", "")
+            )
+            for server in self._specs.servers_of(group)
+        }
+        return {server: score for server, score in found.items() if not math.isnan(score)}
+
+    def _rules(self, group: str) -> Iterator[tuple[str, str, set[str]]]:
+        """Yield (label, rule, matching servers) for each of the group's conditions on servers.
+
+        No resource agent runs in the lab, so a label tells where each condition holds now.
+        """
+        specs, prefix = self._specs, f"rehearsal-{self.groups.index(group)}"
+        servers = [name for name in specs.servers_of(group) if name in specs.servers]
+        for number, rule in enumerate(specs.groups[group].spec.placement):
+            matching = {
+                name
+                for name in servers
+                if not rule.mismatch(
+                    specs.servers[name].metadata.labels, attributes_on(name, self._records)
+                )
+            }
+            yield f"{prefix}-{number}", rule.rule, matching
+        if scores := self._scores(group):
+            owned = self._records.groups.get(group)
+            owner = owned.owner if owned else None
+            promotable = {s for s in servers if scores.get(s, -1.0) >= 0 or s == owner}
+            yield f"{prefix}-score", "require", promotable
+
+    def _placement(self, group: str) -> list[dict[str, str]]:
+        found, left = [], set(self.names)
+        for label, rule, servers in self._rules(group):
+            left &= servers if rule == "require" else left
+            # Specs are invalid if no server has a required label, unlike with an attribute.
+            found.append({"label" if left else "attribute": label, "rule": rule})
+        return found
 
     def _proofs(self, group: str) -> list[str]:
         """Return the proofs that the group accepts as evidence that its old owner has stopped.
@@ -185,7 +247,10 @@ class StandIns:
         specs = self._specs
         lacking = {
             "monitors": specs.monitors.keys() - self.pings.keys(),
-            "the data of": {name for name, one in specs.resources.items() if one.spec.one_writer},
+            "the data of": {
+                plain_name(name) for name, one in specs.resources.items() if one.spec.one_writer
+            },
+            "the promotions of": {c.promotable for c in specs.cloned.values() if c.promotable},
             "heartbeat paths": {path.name for path in specs.cluster.spec.heartbeat_paths},
         }
         for what, names in lacking.items():

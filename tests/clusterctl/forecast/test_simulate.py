@@ -1,6 +1,7 @@
 """`clusterctl simulate` on files and on a live state, and the specs that `rehearse` makes."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -12,6 +13,7 @@ from clusterctl.lab.forecast.stand_ins import StandIns
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.effective_specs import specs_of
 from reconciler.decide.records import Cordon, EventRecord, ServerStatus
+from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.records.maintenance import Pause
 from reconciler.plugin import Registry
 from specs.loading.load import Source, load
@@ -117,6 +119,39 @@ def test_a_lab_gets_addresses_and_ports_but_no_program_and_no_device() -> None:
     assert made.groups["shop"].spec.on_store_loss == "stop"
     assert stand_ins.endpoints() == {"shop": [("192.0.2.80", 8443)]}
     assert not [word for word in ("/own", "127.0.9.", "192.0.2.254", "/dev/watch") if word in text]
+
+
+@pytest.mark.parametrize(
+    ("runs", "rule", "attributes", "successor"),
+    [
+        ("everywhere", "{label: zone, values: [own]}", {}, ["n3"]),
+        ("all-primary", "{attribute: own, atLeast: 1}", {"own": "1 0 2"}, ["n3"]),
+        ("everywhere", "{attribute: own}", {}, []),
+        ("primary-replica", "", {}, ["n2"]),
+        ("primary-replica", "", {"master-pg": "9 1 5"}, ["n3"]),
+        ("primary-replica", "", {"master-pg": "9 -1 -INFINITY"}, []),
+    ],
+)
+def test_a_lab_follows_instances_labels_attributes_and_scores(
+    cluster: FakeCluster, runs: str, rule: str, attributes: dict[str, str], successor: list[str]
+) -> None:
+    more = spec("Group", "db", f"{{placement: [{rule}]}}")
+    more += spec("Resource", "pg", f"{{group: db, type: ocf, agent: 'own:pg', runs: {runs}}}")
+    given = site("withInstance: [{group: db}]", more)
+    for name in ("alpha", "gamma"):
+        given = given.replace(f"{{name: {name}}}", f"{{name: {name}, labels: {{zone: own}}}}")
+    kept = {
+        name: Attributes(kept={key: values.split()[number] for key, values in attributes.items()})
+        for number, name in enumerate(("alpha", "beta", "gamma"))
+    }
+    types = Registry.discover()
+    real = specs_of(load([Source("s", given.encode())], types), 1)
+    lab = plan.Plan(Path(), "lab", 0, "/python", Path(), Path(), (), (), plan.make_nodes(0, 3))
+    text = "\n---\n".join(StandIns(real, StoredRecords(attributes=kept)).texts(lab).values())
+    assert not re.search(r"\bown\b|@", text)
+    text = text.replace("192.0.2.80/32", "10.77.2.80/24")  # unlike a lab, `simulate` checks it
+    after = {one["name"]: one["after"] for one in simulate(cluster, text, "--kill n1")["groups"]}
+    assert after == {"db": successor, "shop": ["n3"]}
 
 
 def test_a_move_by_the_files_themselves_is_named(cluster: FakeCluster) -> None:
