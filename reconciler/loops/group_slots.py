@@ -184,9 +184,12 @@ class GroupSlots:
             await slot.driver.close()
 
 
+_NEWER_FIELDS = {"runs", "notify", "promote_timeout", "move_if_cut_off", "check_parameters"}
+
+
 def _for_older_agents(resource: Resource) -> dict[str, Any]:
     """Dump a resource without the unused fields that an agent would refuse after a downgrade."""
     spec, fields = resource.spec, type(resource.spec).model_fields
-    newer = fields.keys() & {"runs", "notify", "promote_timeout"}
+    newer = fields.keys() & _NEWER_FIELDS
     unused = {name for name in newer if getattr(spec, name) == fields[name].default}
     return resource.model_dump(mode="json", by_alias=True, exclude={"spec": unused})

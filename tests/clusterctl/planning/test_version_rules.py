@@ -93,3 +93,29 @@ def test_an_offline_server_is_judged_by_its_last_agent(cluster: FakeCluster) -> 
     assert (held.code, "n2 is offline" in held.err, "--yes" in held.err) == (5, True, True)
     report(cluster, "n2")
     assert apply(cluster, "Group", "with: [{group: web}]").code == 0
+
+
+OCF = "group: web, type: ocf, agent: 'pacemaker:Stateful'"
+DISK = "group: web, type: mirror-disk, device: /dev/vg0/data, size: 64MiB"
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec", "what"),
+    [
+        ("Resource", "group: web, type: service, unit: a.service, runs: everywhere", "field runs"),
+        ("Resource", f"{OCF}, runs: primary-replica", "field runs"),
+        ("Resource", f"{OCF}, runs: once", "field runs"),
+        ("Resource", f"{OCF}, promoteTimeout: 9s, runs: all-primary", "field promoteTimeout"),
+        ("Resource", f"{DISK}, fileSystem: none", "fileSystem: none"),
+        ("Group", "placement: [{attribute: pingd}]", "field placement"),
+        ("Group", "with: [{group: web, whenStopped: stop}]", "field with.whenStopped"),
+        ("Group", "after: [{group: web, whenStopped: stop}]", "field after.whenStopped"),
+    ],
+)
+def test_instances_placement_and_raw_disks_wait_for_the_last_upgrade(
+    cluster: FakeCluster, kind: str, spec: str, what: str
+) -> None:
+    cluster.monkeypatch.setattr("clusterctl.client.agent_inquiry.REPLY_TIMEOUT_S", 0.01)
+    agent(cluster, SECOND_RELEASE)
+    result = apply(cluster, kind, spec)
+    assert (result.code, f"the agent of n2 is too old for {what};" in result.err) == (5, True)
