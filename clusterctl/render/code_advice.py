@@ -46,6 +46,16 @@ _BY_PAGE = {
         "E0209": "Remove one `after`, `stopAfter` or `with` entry of the cycle.",
         "W0618": "Allow the colocated group on all servers of the group that it follows.",
     },
+    "guides/raw-disks.md": {
+        "E0332": "Remove the setting, or start the resource in the disk's group, after the disk.",
+    },
+    "guides/roles.md": {
+        "E0210": (
+            "Choose a value of `runs` that the type and the agent support, give each resource with "
+            "roles its own group, and let instances depend only on instances."
+        ),
+        "W0647": "Set `runs: primary-replica`, unless you want one instance and no replication.",
+    },
     "guides/monitors.md": {
         "E0206": "Give the monitor at least one server on which the object that it watches runs.",
         "E0207": "Use a monitor type that supports the resource, or monitor another resource.",
@@ -107,7 +117,6 @@ _BY_PAGE = {
         "E0319": (
             "Set `engine` to the mirror's original engine, or create a new mirror on other disks."
         ),
-        "E0332": "Remove the setting, or start the resource in the disk's group, after the disk.",
         "E0330": "Keep the setting that the message names, or create a new mirror on other disks.",
         "E0331": (
             "Correct the cause that the message names, or mirror blank disks and copy the data "

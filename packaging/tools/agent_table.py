@@ -30,18 +30,25 @@ AGENTS = Path(ROOT) / "resource.d"
 
 CLOUDS = re.compile(r"169\.254|100\.100\.100\.200|amazonaws|gcloud|googleapis|openstack-common")
 CLOUD_NAMES = re.compile(r"^(azure|aws|aliyun|gcp|oci|openstack)")
-SEVERAL = "needs instances on several servers at once (a clone), which no group has"
-PROMOTED = f"{SEVERAL}, and the choice of a primary"
-MEASURES = "runs, but what it measures moves no group; use a monitor"
+ROLES = ("with `runs`", "set `runs: primary-replica`")
+MEASURES = ("with `runs`", "set `runs: everywhere`, and use its attribute in a `placement` rule")
+LOCKS = ("no", "needs a lock manager for a cluster file system or shared volumes")
 REMARKS = {
-    **dict.fromkeys(("CTDB", "clvm", "lvmlockd"), SEVERAL),
-    **dict.fromkeys(("Stateful", "conntrackd", "galera", "mariadb", "mpathpersist"), PROMOTED),
-    **dict.fromkeys(("rabbitmq-cluster", "rabbitmq-server-ha", "redis", "sg_persist"), PROMOTED),
-    **dict.fromkeys(("NodeUtilization", "SysInfo", "ethmonitor", "lxd-info"), MEASURES),
-    **dict.fromkeys(("machine-info", "ovsmonitor", "pingd", "storage-mon"), MEASURES),
-    "ClusterMon": "shows Pacemaker's status; use `clusterctl status --watch`",
+    **dict.fromkeys(("CTDB", "clvm", "lvmlockd"), LOCKS),
+    **dict.fromkeys(("Stateful", "conntrackd", "mariadb", "mpathpersist", "pgsqlms"), ROLES),
+    **dict.fromkeys(("rabbitmq-server-ha", "redis", "sg_persist"), ROLES),
+    **dict.fromkeys(("SysInfo", "ethmonitor", "lxd-info", "machine-info"), MEASURES),
+    "ovsmonitor": MEASURES,
+    "storage-mon": ("no", "calls Pacemaker's own `attrd_updater`; use a `disk` monitor"),
+    "galera": ("with `runs`", "set `runs: all-primary`"),
+    "rabbitmq-cluster": ("no", "searches Pacemaker's configuration with XPath"),
+    "pingd": ("no", "needs Pacemaker's program `pingd`; use a `ping` monitor"),
+    "NodeUtilization": ("no", "sets capacities, which placement does not use"),
+    "ClusterMon": ("no", "shows Pacemaker's status; use `clusterctl status --watch`"),
 }
+"""For each agent whose validation would say too little: whether it works, and the remark."""
 NOTES = {
+    **dict.fromkeys(("mysql", "pgsql"), "for replication, set `runs: primary-replica`"),
     "tomcat": "set `catalina_pid`: without it, the monitor of this version finds nothing",
     "iSCSITarget": "`implementation: tgt` needs `tgtd`, such as an `application` in `dependsOn`",
     "apache": "its monitor needs `wget` or `curl`, and `/server-status`",
@@ -56,9 +63,10 @@ no parameters at all.
 
 *yes*: it describes itself and answers as the standard says. The remark is its exit code and reason:
 5 names what is missing on that machine, 2 and 6 ask for parameters, 3 means that it validates
-nothing. Its start, stop and monitor were not run for this table. *no*: it cannot do its work as a
-resource of a group. *unknown*: it did not answer. *not run*: it speaks to a cloud, so it was only
-read.
+nothing. Its start, stop and monitor were not run for this table. *with `runs`*: it is written for
+[instances on every server](../guides/roles.md), a page that also says which agents were tested.
+*no*: it cannot do its work as a resource of a group. *unknown*: it did not answer. *not run*: it
+speaks to a cloud, so it was only read.
 
 | Agent | What it is for | Works | Remark |
 |---|---|---|---|
@@ -97,7 +105,7 @@ async def _row(host: LinuxHost, path: Path) -> tuple[str, str, str, str]:
     except HostError as error:
         return f"`{agent}`", "", "unknown", str(error)
     if path.name in REMARKS:
-        return f"`{agent}`", summary, "no", REMARKS[path.name]
+        return f"`{agent}`", summary, *REMARKS[path.name]
     said = await host.agents.run(AgentCall(agent, "validate-all", "table", 20.0))
     if said.exit_code is None:
         return f"`{agent}`", summary, "unknown", said.reason
