@@ -72,14 +72,18 @@ class RoleChanges:
             change = None
             with suppress(_Hurry):
                 change = await self._announce(step)
-            own = {self._state.me: self._role()}
-            yield notice_of(change) if change else Notice(step.intent, own, step.operation)
+            # In a hurry there are no lists: heartbeat:pgsql would read an empty one as proof that
+            # no replica can be promoted, and remove the lock file that keeps an old primary out.
+            yield notice_of(change) if change else None
             with suppress(_Hurry):
                 if change is not None:
                     told = await self._ask(step, Stage.POST, change.late)
                     finished = (*change.finished, step.operation)
                     late = changes.late_after(self._look(step), told)
-                    await self._update(step, actor="", finished=finished, late=late)
+                    primary = changes.primary_after(told, self._role())
+                    await self._update(
+                        step, actor="", finished=finished, late=late, primary=primary
+                    )
         finally:
             self._is_acting = False
             self._state.wake()
@@ -95,13 +99,27 @@ class RoleChanges:
                 )
                 roles = {**called.answers, self._state.me: self._role()}
                 roles = changes.as_listed(self._look(step), self._group, roles)
-                late = called.late
-                change = await self._ask(step, Stage.PRE, late, roles=roles)
+                if lost := changes.lost_primary(self._look(step), called, roles):
+                    change = await self._announce_after_loss(step, lost, roles, called.late)
+                else:
+                    change = await self._ask(step, Stage.PRE, called.late, roles=roles)
             else:
                 change = await self._ask(step, Stage.PRE, late)
-            if change.answers.keys() >= set(change.asked):
+            if {*change.answers, self._state.me} >= {*change.asked, *changes.counted_on(change)}:
                 return change
             is_planned, late = False, change.late  # the lists name a server that is gone
+
+    async def _announce_after_loss(
+        self, step: Step, lost: str, roles: dict[str, InstanceRole], late: dict[str, int]
+    ) -> RoleChange:
+        """Announce a promotion as the end of a change that has demoted and stopped `lost`."""
+        lists = {
+            "intent": Intent(demote=(lost,), stop=(lost,), promote=step.intent.promote),
+            "roles": {**roles, lost: InstanceRole.FAILED_PRIMARY},
+            "finished": ("demote", "stop"),
+        }
+        told = await self._ask(step, Stage.POST, late, operation="demote", **lists)
+        return await self._ask(step, Stage.PRE, told.late, operation=step.operation)
 
     async def _take(self, step: Step) -> bool:
         """Wait for the record and take it. Return whether the last change is continued."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from reconciler.decide.records.roles import InstanceRole
+from reconciler.decide.records.roles import InstanceRole, Stage
 from reconciler.decide.roles.changes import OPERATIONS, Notice
 from reconciler.ports.probes import Sample
 from reconciler.ports.roles import Siblings
@@ -16,6 +16,7 @@ _ROLES = {
     191: InstanceRole.PRIMARY,
     9: InstanceRole.FAILED_PRIMARY,
 }
+_DONE = {"demote": "demoted", "stop": "stopped", "start": "running", "promote": "promoted"}
 
 
 def role_in(said: Sample) -> InstanceRole:
@@ -72,7 +73,8 @@ def _of_change(notice: Notice, resource: str, servers: Sequence[str]) -> dict[st
             found[f"notify_{name}_uname"] = _joined(known)
     if notice.stage is not None:
         found |= {"notify_type": notice.stage.value, "notify_operation": notice.operation}
-        found |= {"notify_key_type": notice.stage.value, "notify_key_operation": notice.operation}
+        key = _DONE[notice.operation] if notice.stage is Stage.POST else notice.operation
+        found |= {"notify_key_type": notice.stage.value, "notify_key_operation": key}
     return found
 
 

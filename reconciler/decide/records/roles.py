@@ -50,7 +50,8 @@ class RoleChange(Record):
     out the step `operation`, in the session `incarnation`; "" between steps. `number` grows with
     every stage. Each server in `asked` adds its role to `answers`. `roles` are the answers to the
     roll call at the start of the change. `finished` lists the operations of `intent` that are done.
-    `late` maps each server that did not answer in time to the epoch of its instance.
+    `late` maps each server that did not answer in time to the epoch of its instance. `primary` is
+    the server that the instances still take for the primary, because no demotion was announced.
     """
 
     group: str
@@ -65,3 +66,4 @@ class RoleChange(Record):
     answers: dict[str, InstanceRole] = Field(default_factory=dict)
     finished: tuple[str, ...] = ()
     late: dict[str, int] = Field(default_factory=dict)
+    primary: str = ""

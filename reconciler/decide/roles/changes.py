@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from reconciler.decide.records.roles import InstanceRole, Intent, RoleChange, Stage
-from reconciler.decide.roles.instances import has_diverged, is_granted
+from reconciler.decide.roles.instances import has_diverged, has_one_primary, is_granted
 from reconciler.decide.servers.membership import session_of
 from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.snapshot import Snapshot
@@ -46,6 +46,35 @@ def reachable(snapshot: Snapshot, group: str, without: Collection[str] = ()) -> 
     return tuple(s for s in servers if s not in without and is_granted(snapshot, group, s))
 
 
+def counted_on(change: RoleChange) -> set[str]:
+    """Return the servers that the lists name as running, for which a resource agent may wait."""
+    return {s for s, role in change.roles.items() if role.is_running} - set(change.intent.stop)
+
+
+def lost_primary(
+    snapshot: Snapshot, change: RoleChange, roles: Mapping[str, InstanceRole]
+) -> str | None:
+    """Return the primary that this server replaces, if it has ended without a demotion.
+
+    Replicas still need the notification after a demotion: in it, agents stop following the old
+    primary, and publish their positions for the election.
+    """
+    is_lost = not roles.get(change.primary, InstanceRole.STOPPED).is_running
+    is_replaced = change.operation == "promote" and change.primary not in ("", snapshot.me)
+    is_single = has_one_primary(snapshot, change.group)
+    return change.primary if is_lost and is_replaced and is_single else None
+
+
+def primary_after(change: RoleChange, own: InstanceRole) -> str:
+    """Return the server that the instances take for the primary once this step is over."""
+    if change.operation == "promote" or own is InstanceRole.PRIMARY:
+        return change.actor
+    if change.operation == "demote" and change.primary == change.actor:
+        return ""
+    adopted = (name for name, role in change.answers.items() if role is InstanceRole.PRIMARY)
+    return change.primary or next(adopted, "")
+
+
 def continues(snapshot: Snapshot, group: str, operation: str) -> bool:
     """Return whether this server's step is the next one of the last change.
 
@@ -56,8 +85,7 @@ def continues(snapshot: Snapshot, group: str, operation: str) -> bool:
         return False
     change = stored.record
     left = [op for op in OPERATIONS if getattr(change.intent, op) and op not in change.finished]
-    expected = {s for s, role in change.roles.items() if role.is_running} - set(change.intent.stop)
-    are_there = expected - {snapshot.me} <= set(reachable(snapshot, group))
+    are_there = counted_on(change) - {snapshot.me} <= set(reachable(snapshot, group))
     is_next = left[:1] == [operation] and snapshot.me in getattr(change.intent, operation)
     return is_next and are_there and bool(change.finished)
 

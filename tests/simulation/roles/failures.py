@@ -4,6 +4,7 @@ import asyncio
 from dataclasses import replace
 
 from reconciler.decide.records import OperationKind
+from reconciler.decide.records.roles import Intent
 from tests.simulation.roles.steps import (
     ROLES,
     actions,
@@ -39,6 +40,32 @@ async def server_of_the_primary_dies(cluster: SimCluster) -> None:
     cluster.set_power("n1", False)
     await reach(cluster, "-PR", "n2", within_s=3.0)
     await reach(cluster, "RPR", "n2")
+
+
+async def replicas_are_told_of_a_lost_primary(cluster: SimCluster) -> None:
+    """heartbeat:pgsql publishes each replica's position when it is told of a demotion."""
+    await begin(cluster)
+    cluster.set_power("n1", False)
+    await until(cluster, lambda: place(cluster) == "n2", "a failover")
+    told = actions(cluster, "n3")[:3]
+    expect(told == ["post-demote", "pre-promote", "post-promote"], f"n3 is notified: {told}")
+    notice = cluster.world.database.actions[0][2]
+    whole = Intent(demote=("n1",), stop=("n1",), promote=("n2",))
+    expect(notice is not None and notice.intent == whole, f"it is no switchover: {notice}")
+    await reach(cluster, "RPR", "n2")
+
+
+async def replica_dies_between_two_notifications(cluster: SimCluster) -> None:
+    """PAF's promotion waits without end for the position of each replica in the lists."""
+    await begin(cluster)
+    database = cluster.world.database
+    database.action_s["notify"] = 4.0
+    cluster.set_power("n1", False)
+    await until_action(cluster, "n3", "post-demote")
+    cluster.hang_agent("n3")
+    await until(cluster, lambda: "promote n2" in actions(cluster), "the promotion", within_s=60)
+    notice = next(notice for _, action, notice in database.actions if action == "promote")
+    expect(notice is not None and "n3" not in notice.roles, f"n3 is not listed: {notice}")
 
 
 async def server_of_the_primary_dies_with_its_bmc(cluster: SimCluster) -> None:
@@ -400,6 +427,8 @@ async def all_lose_power_and_the_primary_stays_off(cluster: SimCluster) -> None:
 
 STORIES = (
     (server_of_the_primary_dies, ROLES),
+    (replicas_are_told_of_a_lost_primary, ROLES),
+    (replica_dies_between_two_notifications, ROLES),
     (server_of_the_primary_dies_with_its_bmc, ROLES),
     (primary_dies_until_it_has_no_restarts, ROLES),
     (replicas_die, ROLES),
