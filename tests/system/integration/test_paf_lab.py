@@ -1,4 +1,8 @@
-"""The example of PostgreSQL's streaming replication, with the unmodified agent of PAF."""
+"""The example of PostgreSQL's streaming replication, with the unmodified agent of PAF.
+
+The row `paf` of the acceptance tests has the ordinary faults. Here are those that its judge cannot
+allow or its columns lack: a second primary, and a forced stop.
+"""
 
 import shutil
 from collections.abc import Iterator
@@ -6,11 +10,13 @@ from pathlib import Path
 
 import pytest
 
+from clusterctl.lab import power
 from tests.support.lab.lab_under_test import (
     SOURCE,
     LabUnderTest,
     clusterctl,
     eventually,
+    in_process,
     needs_lab,
 )
 
@@ -29,10 +35,10 @@ EXAMPLE = SOURCE / "examples/26-postgres-replication"
 SERVERS = ("n1", "n2", "n3")
 ADDRESS = "10.77.2.127"
 DATA = "/run/pg/data"  # a lab's server loses it when it crashes
-WAIT_S = 180.0
+WAIT_S = 120.0
 WRITER = f"""i=0; while [ ! -e /srv/enough ]; do i=$((i + 1))
 PGCONNECT_TIMEOUT=2 timeout -s KILL 10 {PROGRAMS}/psql -qh {ADDRESS} -U postgres \\
-  -c "insert into t values ($i)" && echo $i >>/srv/acknowledged; sleep 0.2; done"""
+  -c "insert into t values ($i)" && echo $i >>/srv/acknowledged; sleep 0.2; done"""  # noqa: S608
 
 
 @pytest.fixture
@@ -80,7 +86,7 @@ def has_replicas(lab: LabUnderTest, count: int) -> None:
     eventually(lambda: len(sql(lab, ADDRESS, query)) == count, "the replicas follow", WAIT_S)
 
 
-def test_no_commit_is_lost_in_a_switchover_a_recovery_or_a_crash(lab: LabUnderTest) -> None:
+def start_example(lab: LabUnderTest) -> None:
     shared = lab.directory / "shared"
     shutil.copy(EXAMPLE / "prepare.sh", shared)
     (shared / "acknowledged").touch()
@@ -90,7 +96,6 @@ def test_no_commit_is_lost_in_a_switchover_a_recovery_or_a_crash(lab: LabUnderTe
     for name in ("n1", "n3"):
         prepare(lab, name, "copy", "n2")
     as_postgres(lab, "n2", f"{PROGRAMS}/pg_ctl", "stop")
-
     clusterctl("apply", "-f", str(shared / "pg.yaml"), "--no-wait")
     eventually(lambda: roles(lab) == "RPR", "the former primary is promoted", WAIT_S)
     has_replicas(lab, 2)
@@ -98,23 +103,54 @@ def test_no_commit_is_lost_in_a_switchover_a_recovery_or_a_crash(lab: LabUnderTe
     lab.output("client", "sh", "-c", 'setsid -f sh -c "$0" >/dev/null 2>&1 </dev/null', WRITER)
     serves_all_writes(lab)
 
-    move = ("move", "pg", "--to", "n1")
-    eventually(lambda: clusterctl(*move, check=False).returncode == 0, "a switchover", WAIT_S)
+
+def until_status(text: str, *, shown: bool = True) -> None:
+    eventually(lambda: (text in in_process("status", "-o", "json")[1]) == shown, text, WAIT_S)
+
+
+def survives_a_promotion_by_hand(lab: LabUnderTest) -> None:
+    as_postgres(lab, "n3", f"{PROGRAMS}/pg_ctl", "promote")
+    until_status("promoted by hand")
+    assert roles(lab) == "RPR"
+    serves_all_writes(lab)
+    # PAF would now prefer n3, for its higher timeline.
+    clusterctl("move", "pg", "--to", "n1")
     assert roles(lab) == "PRR"
     serves_all_writes(lab)
-    has_replicas(lab, 2)
 
-    lab.output("n1", "pkill", "-KILL", "-u", "postgres")
-    serves_all_writes(lab)
+    clusterctl("drain", "n3")
+    prepare(lab, "n3", "copy", ADDRESS)
+    clusterctl("undrain", "n3")
     has_replicas(lab, 2)
-    assert roles(lab) == "PRR"
+    until_status('"score": "-', shown=False)
+    until_status("promoted by hand", shown=False)
 
-    lab.lab("crash", "n1")
-    serves_all_writes(lab)
-    assert sorted(roles(lab)) == ["-", "P", "R"]
-    clusterctl("wait", "server/n1", "--for", "online", "--timeout", "120s")
-    prepare(lab, "n1", "copy", ADDRESS)
-    clusterctl("clear", "group/pg")
+
+def survives_a_forced_stop_after_a_crash(lab: LabUnderTest) -> None:
+    """Without the store nothing may recover the database, so PAF refuses to stop it."""
+    clusterctl("set", "group/pg", "onStoreLoss=stop")
+    clusterctl("move", "pg", "--to", "n2")  # a grant carries the setting
     has_replicas(lab, 2)
+    until_status('"score": "-', shown=False)
+    boots = [power.read(lab.plan.node_directory(name)).boot_id for name in SERVERS]
+    for name in ("n1", "n3"):
+        lab.lab("pause", f"{name}/etcd")
+    lab.output("n2", "sh", "-c", f"kill -KILL $(head -n 1 {DATA}/postmaster.pid)")
+    logs = lab.plan.node_directory("n2") / "log"
+
+    def is_refused() -> bool:
+        return any(b"could not stop it" in log.read_bytes() for log in logs.glob("*.log"))
+
+    eventually(is_refused, "PAF refuses the stop", WAIT_S)
+    for name in ("n1", "n3"):
+        lab.lab("resume", f"{name}/etcd")
     serves_all_writes(lab)
-    (shared / "enough").touch()
+    assert roles(lab).count("P") == 1
+    assert [power.read(lab.plan.node_directory(name)).boot_id for name in SERVERS] == boots
+
+
+def test_no_commit_is_lost_and_no_server_is_reset(lab: LabUnderTest) -> None:
+    start_example(lab)
+    survives_a_promotion_by_hand(lab)
+    survives_a_forced_stop_after_a_crash(lab)
+    (lab.directory / "shared/enough").touch()
