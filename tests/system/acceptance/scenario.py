@@ -66,7 +66,9 @@ def run(scenario: Scenario, diagnostics: Path) -> None:
             for event in HISTORY if scenario.history else ():
                 _step(cluster, event, "n1", ())
             for event in scenario.columns:
-                server = statistics.mode(map(cluster.owner, cluster.rows))
+                # A row may have failed over to the third server, where the others cannot follow.
+                owners = [one for one in map(cluster.owner, cluster.rows) if one in PAIR]
+                server = statistics.mode(owners or PAIR)
                 _step(cluster, event, server, scenario.rows)
             end = time.monotonic() + 60 * scenario.minutes
             steps = random_steps(scenario.seed, scenario.rows, scenario.servers)
