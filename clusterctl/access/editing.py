@@ -21,7 +21,7 @@ _FIELDS = {
     "recovery.failovers",
 }
 _WIDER_FIELDS = {
-    "Group": "exclusion with apart after stopAfter",
+    "Group": "exclusion with withInstance placement apart after stopAfter",
     "Resource floating-ip": "type group address interface announceEvery probeWindow",
     "Monitor ping": "type target activeWith addresses need",
     "Monitor address": "type target activeWith resource address",

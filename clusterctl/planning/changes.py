@@ -12,6 +12,7 @@ from clusterctl.views.stored import StoredRecords
 from reconciler.repository import Conflict, StoredSet
 from specs.diff import ObjectChange
 from specs.errors import SpecProblem
+from specs.instances import ONCE
 from specs.rules.timing_rules import timing_sums
 from specs.spec_set import ObjectRef, SpecSet
 
@@ -137,13 +138,21 @@ def guard_removals(
     refusals: list[tuple[str, str]] = []
     for ref in sorted(proposal.leaving):
         refusal = _still_used(ref, proposal, records)
-        if refusal is not None and not (stopping and ref.kind in _STOPPABLE):
+        if refusal is not None and not (stopping and _can_stop(ref, proposal)):
             refusals.append(refusal)
     if refusals:
         lines = "\n".join(f"refused: {text}" for text, _ in refusals)
         raise Failure(lines, ExitCode.REFUSED, refusals[0][1])
     if at_most_half:
         guard_half(proposal)
+
+
+def _can_stop(ref: ObjectRef, proposal: Proposal) -> bool:
+    """Return whether `--stop` applies. Instances stop only with their whole group."""
+    if ref.kind == "Resource":
+        spec = proposal.old.resources[ref.name].spec
+        return spec.runs == ONCE or spec.group not in proposal.new.groups
+    return ref.kind in _STOPPABLE
 
 
 def guard_half(
@@ -160,7 +169,7 @@ def guard_half(
 
 def stops_needed(proposal: Proposal, records: StoredRecords) -> tuple[ObjectRef, ...]:
     """Return the groups and the individual resources that must stop before the change."""
-    leaving = sorted(ref for ref in proposal.leaving if ref.kind in _STOPPABLE)
+    leaving = sorted(ref for ref in proposal.leaving if _can_stop(ref, proposal))
     used = [ref for ref in leaving if _still_used(ref, proposal, records)]
     groups = {ref.name for ref in used if ref.kind == "Group"}
     return tuple(

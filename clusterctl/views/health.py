@@ -338,6 +338,10 @@ def _of_instances(view: GroupView, records: StoredRecords) -> list[Attention]:
     if len(primaries) > 1 and role_resource(view, records) is not None:
         text = f"{' and '.join(primaries)} each report a primary; only {view.owner} may be one"
         found.append(Attention(Severity.CRITICAL, subject, text, f"clusterctl why {subject}"))
+    own = next((one for one in troubled if one.server == view.owner), None)
+    if view.phase is Phase.ONLINE and own is not None and own.role is Role.FAILED:
+        text = f"does not serve: it runs on {own.server}, whose instance has failed"
+        found.append(Attention(Severity.CRITICAL, subject, text, own.next_command))
     found += [
         Attention(Severity.WARNING, subject, one.problem, one.next_command)
         for one in troubled

@@ -41,6 +41,8 @@ def with_instances(
     views = {one.name: one for one in group.resources}
     for name in dict.fromkeys(one.name for each in instances for one in each.resources):
         views[name] = _merged(name, views.get(name), group, instances, records)
+    if step := _role_step(group, instances, records):
+        group = replace(group, reasons=(*group.reasons, step))
     left = [i.server for i in instances if i.role.is_healthy or i.role is Role.STOPPING]
     if left and group.phase is Phase.OFFLINE and group.wanted == Wanted.OFFLINE:
         reasons = (f"the instances on {', '.join(left)} have not stopped yet",)
@@ -48,6 +50,15 @@ def with_instances(
             group, phase=Phase.STOPPING, reasons=reasons, needs_person=False, next_command=""
         )
     return replace(group, instances=tuple(instances), resources=tuple(views.values()))
+
+
+def _role_step(group: GroupView, instances: Iterable[InstanceView], records: StoredRecords) -> str:
+    """Name the promotion or demotion that the group's start or stop still needs; else ""."""
+    name = role_resource(group, records)
+    role = next((one.role for one in instances if one.server == group.owner), None)
+    steps = {(Phase.STARTING, Role.REPLICA): "promoted", (Phase.STOPPING, Role.PRIMARY): "demoted"}
+    step = steps.get((group.phase, role)) if name and role else None
+    return f"{name} is not {step} on {group.owner} yet" if step else ""
 
 
 def _instance(
@@ -88,7 +99,7 @@ def _instance(
     return InstanceView(
         server=server,
         role=role,
-        reason=in_plain_names("; ".join(dict.fromkeys(reasons)), server),
+        reason=in_plain_names("; ".join(dict.fromkeys(reasons)), server).removeprefix(f"{role}: "),
         expected=expected,
         outdated=outdated,
         needs_attention=needs_attention,

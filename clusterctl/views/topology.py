@@ -7,6 +7,7 @@ from typing import Any
 
 from clusterctl.views.cluster_state import ClusterState
 from reconciler.loops.start_order import levels
+from specs.instances import ONCE
 from specs.spec_set import SpecSet
 
 
@@ -66,7 +67,7 @@ def _group(
             spec, ref = specs.resources[resource].spec, f"resource/{resource}"
             mirror = cluster.records.mirrors.get(resource)
             about = {
-                "step": step,
+                **({"step": step} if spec.runs == ONCE else {"runs": spec.runs}),
                 "type": spec.type,
                 "addresses": spec.used_addresses(),
                 "needs": spec.depends_on or (),

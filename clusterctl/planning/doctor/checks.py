@@ -22,6 +22,7 @@ from clusterctl.planning.rules.fence_rules import (
 )
 from clusterctl.views.cordon import cordon_words, undrain
 from clusterctl.views.group import group_view
+from clusterctl.views.instances import attributes_on
 from clusterctl.views.liveness import HEARD
 from clusterctl.views.maintenance import (
     pause_notes,
@@ -670,6 +671,31 @@ def _relations(context: CheckContext) -> Iterator[Check]:
         yield Check("relations", name, Result.WARN, text, f"clusterctl describe group/{name}")
 
 
+def _placement(context: CheckContext) -> Iterator[Check]:
+    """Check that the required labels and attributes leave each group a failover target."""
+    specs, records = context.specs, context.records
+    for name, group in sorted(specs.groups.items()):
+        rules = [rule for rule in group.spec.placement if rule.rule == "require"]
+        here = records.groups[name].owner if name in records.groups else None
+        others = [s for s in specs.eligible_servers(name) if s in context.live and s != here]
+        unfit = {
+            server: why
+            for server in others
+            for rule in rules
+            if (
+                why := rule.mismatch(
+                    specs.servers[server].metadata.labels, attributes_on(server, records)
+                )
+            )
+        }
+        if rules and (left := [server for server in others if server not in unfit]):
+            yield Check("placement", name, Result.PASS, f"its rules allow {', '.join(left)}")
+        elif unfit:
+            told = "; ".join(f"{server}: {why}" for server, why in unfit.items())
+            text = f"its `placement` rules allow no standby ({told})"
+            yield Check("placement", name, Result.WARN, text, f"clusterctl why group/{name}")
+
+
 def _readiness(context: CheckContext) -> Iterator[Check]:
     """Check whether each server could start the groups that may fail over to it."""
     records = context.records
@@ -761,6 +787,7 @@ CHECKS: tuple[Callable[[CheckContext], Iterator[Check]], ...] = (
     _mirrors,
     _raw_disks,
     _relations,
+    _placement,
     _readiness,
     _instances,
     _stray_checks,

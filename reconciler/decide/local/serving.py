@@ -8,6 +8,7 @@ invariant is broken for as long as the group itself runs twice.
 
 from reconciler.decide.local.rights import may_activate
 from reconciler.decide.records import Phase, Proof
+from reconciler.decide.roles.instances import last_failure
 from reconciler.decide.servers.expiry import STOP
 from reconciler.decide.servers.membership import (
     hears_majority,
@@ -16,6 +17,7 @@ from reconciler.decide.servers.membership import (
     reachable_peers,
 )
 from reconciler.decide.snapshot import Snapshot
+from specs.instances import instance_name
 
 AGENT_RESTART_S = 30.0
 
@@ -25,6 +27,10 @@ def why_not_serving(snapshot: Snapshot, group: str) -> str | None:
     local = snapshot.local_groups.get(group)
     if local is None or local.phase is not Phase.ONLINE:
         return f"the group is {local.phase if local else Phase.OFFLINE} on this server"
+    own = snapshot.local_groups.get(instance_name(group, snapshot.me))
+    is_up = own is not None and own.phase is Phase.ONLINE
+    if not is_up and group in snapshot.specs.cloned and last_failure(snapshot, group, snapshot.me):
+        return "the group's instance has failed on this server"
     refused = may_activate(snapshot, group, local.epoch)
     return None if refused is None or _is_kept(snapshot, group, local.epoch) else refused
 

@@ -41,6 +41,7 @@ from reconciler.decide.records import (
     Wanted,
 )
 from reconciler.decide.records.maintenance import CLUSTER
+from reconciler.decide.roles.derived import RoleSpec
 from reconciler.decide.roles.instances import is_granted, needed_by
 from reconciler.decide.servers.agent_hold import hold_step
 from reconciler.decide.servers.drain import drain_result, in_procedure, plan_cordon, plan_undrain
@@ -368,6 +369,8 @@ def _resource_step(
     now = next((r.state for r in status.resources if r.name == name), "unknown")
     if stopped == (operation.kind is OperationKind.STOP) and now == wanted:
         where = f"resource {name} is {now} on {ownership.record.owner}"
+        if isinstance(resource.spec, RoleSpec) and now == "inactive":
+            where = f"resource {name} has no primary now, but its replicas keep running"
         return finish(snapshot, keys, stored, True, where)
     return None
 

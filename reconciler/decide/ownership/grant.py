@@ -43,7 +43,12 @@ from reconciler.decide.records import (
     Verdict,
     Wanted,
 )
-from reconciler.decide.roles.instances import has_one_primary, needed_by, why_group_is_stopped
+from reconciler.decide.roles.instances import (
+    has_one_primary,
+    needed_by,
+    primaries,
+    why_group_is_stopped,
+)
 from reconciler.decide.servers.expiry import granted_terms
 from reconciler.decide.servers.membership import (
     session_of,
@@ -347,6 +352,12 @@ def _no_server(case: GroupCase, cause: Cause, found: tuple[Candidate, ...]) -> G
     since = case.waits_since_wall if needed_by(case.snapshot, case.name) else 0.0
     if since:
         reasons = (*reasons, *(f"{one.server}: {one.reason}" for one in found))
+    if has_one_primary(case.snapshot, case.name):
+        if len(rivals := primaries(case.snapshot, case.name)) > 1:
+            text = f"{' and '.join(rivals)} are primaries: demote or stop all but one by hand"
+            reasons = (cause.text, text, *reasons[1:])
+        if is_hint:  # the resource agent tells why it gives no score
+            command = f"clusterctl logs group/{case.name}"
     if others := _kept_off(case):
         since = case.waits_since_wall
         reasons = (*reasons, *others, f"waiting since {clock_time(since)}")

@@ -15,8 +15,10 @@ from clusterctl.web.series import Scrape
 from reconciler.decide.effective_specs import specs_of
 from reconciler.decide.records import (
     Cordon,
+    GroupStatus,
     Ownership,
     Phase,
+    ResourceStatus,
     ServerStatus,
     Verdict,
     Wanted,
@@ -290,3 +292,40 @@ def test_the_verdict_of_a_removed_instance_is_deleted() -> None:
     scene.tables["verdicts"]["web@n3"] = Stored(Verdict(group="web@n3", phase=Phase.OFFLINE), 1, 0)
     scene.store(scene.decide())
     assert "web@n3" not in scene.tables["verdicts"]
+
+
+def test_a_group_whose_own_instance_has_failed_is_critical(db: FakeCluster) -> None:
+    fail(db, "n1")
+    assert ("critical", "does not serve: it runs on n1, whose instance has failed") in alarms(db)
+
+
+def test_a_slow_promotion_is_named(db: FakeCluster) -> None:
+    instance(db, "n1", "replica")
+    role = (ResourceStatus(name="pg", type="primary-role", state="inactive"),)
+    status = GroupStatus(group="db", server="n1", epoch=1, phase=Phase.STARTING, resources=role)
+    db.put(KEYS.group_status("n1", "db"), status)
+    assert alarms(db) == [("warning", "starting: pg is not promoted on n1 yet")]
+
+
+def test_doctor_warns_of_placement_rules_that_leave_no_standby(db: FakeCluster) -> None:
+    def findings() -> list[tuple[str, str]]:
+        return [(c["result"], c["reason"]) for c in shown(db, "doctor") if c["id"] == "placement"]
+
+    path = db.file("db.yaml", DB.replace("n3]}", "n3], placement: [{attribute: pingd}]}"))
+    assert db.run("apply", "-f", path, "--yes").code == 0
+    ((result, text),) = findings()
+    assert (result, "n2: attribute pingd is not set" in text) == ("WARN", True)
+    db.put(KEYS.attributes("n3"), Attributes(kept={"pingd": "1"}))
+    assert findings() == [("PASS", "its rules allow n3")]
+    assert "runs primary-replica" in db.run("topology").out
+
+
+def test_apply_demotes_no_primary_for_a_removal_that_it_would_refuse(db: FakeCluster) -> None:
+    group, _, address = DB.split("---\n")
+    rest = db.file("db.yaml", f"{SPECS}---\n{group}---\n{address}")
+    result = db.run("apply", "-f", rest, "--prune", "--stop", "--yes")
+    assert (result.code, db.operations()) == (5, [])
+    assert "clusterctl stop group/db" in result.err
+    db.refuses["stop"] = "not now"
+    db.run("apply", "-f", db.file("db.yaml", SPECS), "--prune", "--stop", "--yes")
+    assert [one.target for one in db.operations()] == ["group/db"]

@@ -5,17 +5,18 @@ from dataclasses import replace
 import pytest
 
 from reconciler.decide.fencing.drills import why_in_use
+from reconciler.decide.local.serving import why_not_serving
 from reconciler.decide.maintenance.cluster_shutdown import doubts_before_shutdown
 from reconciler.decide.maintenance.doubts import about_groups
 from reconciler.decide.maintenance.probation import failed_monitors, pending_monitors
-from reconciler.decide.records import OperationKind, OperationPhase
+from reconciler.decide.records import OperationKind, OperationPhase, Phase
 from reconciler.decide.servers.drain import drain_result
 from reconciler.decide.servers.pause import is_spared
 from reconciler.decide.servers.store_leader import better_leader
 from reconciler.loops.sidecars import user_groups
-from tests.reconciler.decide.roles_setup import SERVERS, primary_on, report
+from tests.reconciler.decide.roles_setup import SERVERS, primary_on, replicas, report
 from tests.support.actions.rules_setup import paused
-from tests.support.decide.build import KEYS, Scene, granted, intent, written
+from tests.support.decide.build import KEYS, Scene, granted, intent, result, verdict, written
 from tests.support.decide.store_leader_setup import led_by
 
 
@@ -90,3 +91,22 @@ def test_maintenance_goes_on_beside_a_replica_that_its_agent_keeps_in_reserve(
 ) -> None:
     snapshot = primary_on("n1", "1000", *scores).snapshot()
     assert (list(about_groups(snapshot, ["web"])) == []) == goes_on
+
+
+def test_load_balancers_are_kept_from_an_owner_whose_instance_has_failed() -> None:
+    scene = Scene().resource("pg", runs="everywhere").own("n1").local("web", Phase.ONLINE)
+    assert why_not_serving(scene.snapshot(), "web") is None
+    assert "has failed" in why_not_serving(scene.failed("n1", "web@n1").snapshot(), "web")
+    assert why_not_serving(scene.local("web@n1", Phase.ONLINE).snapshot(), "web") is None
+
+
+def test_a_person_is_told_what_to_do_about_two_primaries() -> None:
+    found = verdict(report(report(replicas(), "n2", "primary"), "n3", "primary").decide())
+    assert "n2 and n3 are primaries: demote or stop all but one by hand" in found.reasons
+    assert found.next_command == "clusterctl logs group/web"
+
+
+def test_the_stop_of_a_role_says_that_replicas_keep_running() -> None:
+    scene = replicas().own("n1", stopped_resources=("pg",)).status("n1", 1, pg="inactive")
+    scene.operation(OperationKind.STOP, "resource/pg", phase=OperationPhase.RUNNING)
+    assert "its replicas keep running" in result(scene.decide())[1]
