@@ -94,6 +94,10 @@ def install(lab: plan.Plan, root: Path) -> None:
     folder = next(each for each in UNITS if each.is_dir())
     for unit in folder.glob("clusterctl-*"):
         shutil.copy(unit, root / "usr/lib/systemd/system" / unit.name)
+    for drop_ins in folder.glob("*.d"):
+        shutil.copytree(
+            drop_ins, root / "usr/lib/systemd/system" / drop_ins.name, dirs_exist_ok=True
+        )
     for unit in folder.glob("*.service"):
         changes = root / "etc/systemd/system" / f"{unit.name}.d"
         changes.mkdir(exist_ok=True)

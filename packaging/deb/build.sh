@@ -89,7 +89,7 @@ mkdir -p "$stage/usr/bin" "$stage/lib/systemd/system" "$stage/usr/share/doc/clus
 ln -s $home/bin/clusterctl "$stage/usr/bin/clusterctl"
 ln -s $home/bin/haclusterctl "$stage/usr/bin/haclusterctl"
 ln -s $home/bin/reconciler "$stage/usr/bin/reconciler"
-cp "$root"/packaging/systemd/clusterctl-* "$stage/lib/systemd/system/"
+cp -r "$root"/packaging/systemd/* "$stage/lib/systemd/system/"
 cp -r "$root"/docs/* "$stage/usr/share/doc/clusterctl/"
 cp -r "$root/examples" "$stage/usr/share/doc/clusterctl/examples"
 cp -r "$root/packaging/monitoring" "$stage/usr/share/doc/clusterctl/monitoring"

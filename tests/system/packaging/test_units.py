@@ -90,11 +90,11 @@ def test_without_systemd_or_units_nothing_is_started(
 
 def test_units_that_are_started_are_packaged() -> None:
     by_hand = ["clusterctl-sync.service"]
-    packaged = {path.name for path in UNITS.iterdir()}
+    packaged = {path.name for path in UNITS.glob("clusterctl-*")}
     started = {units.ETCD, units.AGENT, units.ENROLMENT, units.DRAIN, units.STATUS}
     started |= {name.replace("@demo", "@") for name in units_of(Layout(witness_of="demo"))}
     assert {*started, units.SPARE, units.SPARE_PATH, *by_hand} == packaged
-    for path in UNITS.iterdir():
+    for path in UNITS.glob("clusterctl-*"):
         assert re.search(
             r"^ConditionPathExists=/etc/clusterctl(-witness/%i)?/", path.read_text(), re.MULTILINE
         )
@@ -162,6 +162,11 @@ def test_a_shutdown_drains_before_anything_that_it_needs_is_stopped() -> None:
     wanted = " ".join(re.findall(r"^Wants=(.*)$", text, re.MULTILINE)).split()
     assert {"virt-guest-shutdown.target", "resource-agents-deps.target"} <= {*wanted} & {*after}
     assert {"libvirtd.service", "virtqemud.service"} <= set(after)
+
+
+def test_a_daemon_in_a_login_session_runs_until_the_drain_has_ended() -> None:
+    """The agents `galera` and `redis` start theirs through `su` or `runuser`."""
+    assert values("session-.scope.d/clusterctl.conf", "Before") == [units.DRAIN]
 
 
 @pytest.mark.parametrize("abstract", [False, True])

@@ -129,6 +129,7 @@ GALERA = Row(
         address=$(getent ahostsv4 $(uname -n) | sort | head -1 | cut -d' ' -f1)
         printf '%s\\n' 'wsrep_on = ON' "wsrep_node_address = $address" >>{_GALERA_FILE}
     """,
+    skips=(("standby-crash", "one of two members has no quorum, and must be bootstrapped anew"),),
     upgrade=reconfigure("galera-4"),
     by_hand=("kill $(cat /run/galera/pid)", ""),
 )
