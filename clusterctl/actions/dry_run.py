@@ -26,9 +26,12 @@ def forecast(subject: Subject, operation: Operation) -> ActionPlan:
         return ActionPlan(notes=(f"the effects are unknown: {error.message}",), is_known=False)
     runs, effects = after.running(), []
     for group in sorted(name for name in subject.specs.groups if not is_instance(name)):
-        if runs.get(group) in (anyway.get(group), ran.get(group)):
-            continue
-        if runs.get(group) == later.get(group) and operation.target != f"group/{group}":
+        is_as_before = runs.get(group) in (anyway.get(group), ran.get(group)) or (
+            runs.get(group) == later.get(group) and operation.target != f"group/{group}"
+        )
+        # With `whenStopped`, a group may stop and start again on the same server.
+        may_restart = bool(subject.specs.groups[group].spec.stops_with)
+        if is_as_before and not (may_restart and _epoch(after, group) > _epoch(untouched, group)):
             continue
         was, will = (next(iter(where.get(group, ())), None) for where in (ran, runs))
         is_known = was and will and (START, group) not in after.unmeasured
@@ -48,6 +51,11 @@ def forecast(subject: Subject, operation: Operation) -> ActionPlan:
     elif ended.is_open and not notes:
         notes.append("the operation would have to wait")
     return ActionPlan(effects=tuple(effects), notes=tuple(notes))
+
+
+def _epoch(model: ClusterModel, group: str) -> int:
+    stored = model.store.area("groups").get(group)
+    return int(stored.record.epoch) if stored else 0
 
 
 def _of_resource(subject: Subject, operation: Operation) -> list[str]:

@@ -25,7 +25,8 @@ TURN_S = 120.0
 def restart_step(snapshot: Snapshot, keys: Keys, stored: Stored[Operation]) -> Write | None:
     operation = stored.record
     group = group_of(snapshot, operation)
-    if group not in snapshot.specs.cloned:
+    cloned = snapshot.specs.cloned.get(group)
+    if cloned is None or operation.target.removeprefix("resource/") not in cloned.resources:
         return finish(snapshot, keys, stored, False, f"{operation.target} has no instances")
     if operation.phase is OperationPhase.PENDING:
         return _begin(snapshot, keys, stored, group)

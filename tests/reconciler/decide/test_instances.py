@@ -5,14 +5,14 @@ from typing import Any
 
 import pytest
 
-from reconciler.decide.records import Phase, Wanted
+from reconciler.decide.records import OperationKind, OperationPhase, Phase, Wanted
 from reconciler.decide.roles.derived import RoleSpec, read_saved
 from reconciler.decide.roles.instances import next_to_restart, why_no_restart
 from reconciler.decide.roles.tools import instance_roles, right_to_write
 from reconciler.decide.snapshot import Cloned
 from specs.resource import Resource
 from tests.reconciler.decide.roles_setup import SERVERS, primary_on, replicas, report
-from tests.support.decide.build import KEYS, Plain, Scene, granted, reasons
+from tests.support.decide.build import KEYS, Plain, Scene, granted, reasons, result
 
 
 def mixed(runs: str) -> Scene:
@@ -164,3 +164,12 @@ def test_a_deposed_primary_or_a_fenced_server_may_not_write() -> None:
 
 def test_a_resource_that_runs_once_writes_without_conditions() -> None:
     assert right_to_write(primary_on("n1").resource("ip").snapshot(), "ip") == ()
+
+
+def test_a_restart_in_turns_is_only_for_instances_and_can_be_cancelled() -> None:
+    scene = primary_on("n1").resource("ip").operation(OperationKind.RESTART, "resource/ip")
+    assert result(scene.decide()) == (OperationPhase.FAILED, "resource/ip has no instances")
+    scene.store(scene.operation(OperationKind.RESTART, "resource/pg").decide())
+    assert next_to_restart(scene.snapshot(), "web") == "n2"
+    scene.store(scene.operation(OperationKind.CANCEL, "operation/01", id="02").decide())
+    assert next_to_restart(scene.snapshot(), "web") is None

@@ -27,6 +27,7 @@ from tests.simulation.roles.steps import (
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.instances import TIMEOUT_S
 from tests.support.simulator.play import until
+from tests.support.simulator.restoring import FIRST, back_up, restore, say_restored
 from tests.support.simulator.scenarios import ask, blocked, expect, isolate, ownership, rejoin
 from tests.support.simulator.world import Running
 
@@ -425,7 +426,23 @@ async def all_lose_power_and_the_primary_stays_off(cluster: SimCluster) -> None:
     await reach(cluster, "-RP", "n3", within_s=45.0)
 
 
+async def store_is_restored(cluster: SimCluster) -> None:
+    """The backup names n1, but n3 is the primary. No score of the backup counts."""
+    cluster.world.state.store_id = FIRST
+    await begin(cluster)
+    backup = back_up(cluster)
+    expect(cluster.keys.attributes("n1") not in backup, "a backup has no scores")
+    await succeed(cluster, MOVE, to="n3")
+    cluster.world.database.scores["n3"] = "100"
+    restore(cluster, backup, 50)
+    await stays(cluster, lambda: roles(cluster), "every role", 10.0)
+    say_restored(cluster)
+    await until(cluster, lambda: ownership(cluster).epoch > 2, "a grant of the new generation")
+    await reach(cluster, "RRP", "n3")
+
+
 STORIES = (
+    (store_is_restored, ROLES),
     (server_of_the_primary_dies, ROLES),
     (replicas_are_told_of_a_lost_primary, ROLES),
     (replica_dies_between_two_notifications, ROLES),

@@ -90,6 +90,20 @@ async def test_an_operator_stays_within_the_groups(world: World) -> None:
     assert (await scoped.post(f"{V1}/operations", json=MOVE)).status_code == 403
 
 
+async def test_instances_and_dependent_groups_keep_to_the_scopes(world: World) -> None:
+    admin, whole = await world.program("admin"), await world.program("editor")
+    scoped, operator = await world.client("editor", "web"), await world.program("operator", "web")
+    placed = {"yaml": document("Group", "web", "{servers: [n1, n2], placement: [{attribute: a}]}")}
+    cloned = {"yaml": document("Resource", "web-server", SERVER % ", runs: everywhere")}
+    for client, body, status in ((whole, placed, 200), (scoped, placed, 403), (whole, cloned, 403)):
+        assert (await client.post(f"{V1}/plan", json=body)).status_code == status
+    dependent = document("Group", "cache", "{after: [{group: web, whenStopped: stop}]}")
+    (await admin.post(f"{V1}/apply", json={"yaml": dependent})).raise_for_status()
+    for body, status in ((MOVE, 403), ({"verb": "stop", "target": "group/web@n1"}, 404)):
+        answer = await operator.post(f"{V1}/operations", json=body)
+        assert answer.status_code == status, answer.text
+
+
 async def test_an_editor_changes_nothing_that_runs_as_root(world: World) -> None:
     whole, scoped = await world.program("editor"), await world.client("editor", "web")
     address = "{group: web, type: floating-ip, address: 10.77.2.9/24}"
