@@ -88,7 +88,7 @@ def choose(options: argparse.Namespace) -> list[Job]:
     elif is_pair:
         scenarios = [selection.PAIR]
     else:
-        scenarios = [*selection.DEFAULT, selection.SITE, selection.PAIR]
+        scenarios = [*selection.DEFAULT, selection.SITE, selection.PAIR, selection.ROLES]
         if has_release():
             scenarios.append(selection.ROLLING_UPGRADE)
         else:

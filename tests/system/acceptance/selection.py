@@ -29,6 +29,9 @@ PAIR = Scenario(
     history=False,
 )
 
+# Without a history, to stay within four minutes.
+ROLES = Scenario("roles", ("proxies", "stateful", "raw"), ("crash", "move", "pause"), history=False)
+
 # Each recipe and each column at least once. Every row also meets a crash, as part of its history.
 DEFAULT = (
     Scenario(
