@@ -49,7 +49,8 @@ copy/2)
   exit 2
   ;;
 esac
-primary="host=$address port=$PGPORT connect_timeout=2 application_name=$(hostname)"
+# A replica ignores connect_timeout, and would ask a dead server at ever longer intervals.
+primary="host=$address port=$PGPORT tcp_user_timeout=2000 application_name=$(hostname)"
 echo "primary_conninfo = '$primary'" >"$new/postgresql.auto.conf"
 [ ! -e "$data" ] || mv -T "$data" "$data.$(date +%Y%m%d-%H%M%S)"
 mv -T "$new" "$data"
