@@ -12,7 +12,7 @@ from reconciler.decide.local.elsewhere import has_run
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records.roles import InstanceRole, Intent, Stage
 from reconciler.decide.roles.changes import Notice
-from reconciler.decide.roles.instances import primaries, score, why_unpromotable
+from reconciler.decide.roles.instances import primaries, role_of, score, why_unpromotable
 from reconciler.decide.servers.membership import session_proven
 from reconciler.decide.servers.pause import pause_of_group, pause_revision
 from reconciler.decide.snapshot import Snapshot
@@ -282,7 +282,7 @@ class Instance:
         try:
             if self.resource.spec.runs == ALL_PRIMARY:
                 if points is not None and points >= 0 and self.role is InstanceRole.REPLICA:
-                    await self.promote(permit)
+                    await self._join(snapshot, permit)
                 elif points is not None and points < 0 and is_primary:
                     await self.end_role(Intent(demote=(me,)))
             elif is_primary and not holds_role and _is_usurped(snapshot, self.group, self.name):
@@ -299,11 +299,37 @@ class Instance:
             self.needs_restart, self.has_failed = str(error), True
             self._tell()
 
+    async def _join(self, snapshot: Snapshot, permit: Permit) -> None:
+        """Promote an `all-primary` instance. The first one is promoted alone.
+
+        Two that start together, each without seeing a primary, could found separate clusters.
+        """
+        state, me = self._state, self._state.me
+        if _has_primary(snapshot, self.group) or (await self.driver.role_timing()).notify_s:
+            await self.promote(permit)  # notifications order the steps anyway
+            return
+        async with self.changes.alone(Step("promote", Intent(promote=(me,)), 0.0, permit.is_valid)):
+            now = state.snapshot()
+            if now is None or _has_primary(now, self.group) or pause_of_group(now, self.group):
+                return
+            if why_unpromotable(now, self.group, me) is None:
+                await self.promote(permit)
+            # The next one's agent looks for this primary in the status reports.
+            while self.role is InstanceRole.PRIMARY and permit.is_valid():
+                if (now := state.snapshot()) is None or _has_primary(now, self.group):
+                    return
+                await state.clock.sleep(TICK_S)
+
     async def is_up(self) -> bool:
         """Return whether the instance is started and healthy."""
         if self.permit is None or self.needs_restart or not self.role.is_running:
             return False
         return (await self.driver.observe()).state is ResourceState.ACTIVE
+
+
+def _has_primary(snapshot: Snapshot, group: str) -> bool:
+    roles = (role_of(snapshot, group, server) for server in snapshot.specs.servers_of(group))
+    return InstanceRole.PRIMARY in roles
 
 
 def _is_usurped(snapshot: Snapshot, group: str, resource: str) -> bool:

@@ -17,6 +17,7 @@ from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.act import wait_for
 from reconciler.loops.state import AgentState
 from reconciler.patience import report
+from reconciler.ports.driver import PermitExpired
 from reconciler.ports.store import Put, StoreError, Transaction, Unchanged
 from specs.instances import instance_name
 
@@ -86,6 +87,20 @@ class RoleChanges:
                     )
         finally:
             self._is_acting = False
+            self._state.wake()
+
+    @asynccontextmanager
+    async def alone(self, step: Step) -> AsyncIterator[None]:
+        """Hold the record during a step without notifications. Raises `PermitExpired`."""
+        self._is_acting = True
+        try:
+            try:
+                await self._take(step)
+            except _Hurry:
+                raise PermitExpired("the other instances cannot be held back") from None
+            yield
+        finally:
+            self._is_acting = False  # `serve` frees the record
             self._state.wake()
 
     async def _announce(self, step: Step) -> RoleChange:

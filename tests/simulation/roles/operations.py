@@ -251,6 +251,19 @@ async def all_are_primaries(cluster: SimCluster) -> None:
     await reach(cluster, "RPP", "n3")
 
 
+async def first_primary_is_promoted_alone(cluster: SimCluster) -> None:
+    """Like `galera`, the agent gets no notifications. The others then join together."""
+    cluster.world.database.notifies = False
+    cluster.world.database.action_s["promote"] = 3.0
+    promotions = lambda: sum("promote" in action for action in actions(cluster))  # noqa: E731
+    power_on(cluster)
+    await until(cluster, lambda: promotions() > 1, "a second promotion")
+    expect(roles(cluster).count("P") == 1, "the first promotion has ended before the second")
+    await until(cluster, lambda: promotions() > 2, "a third promotion")
+    expect(roles(cluster).count("P") == 1, "the others join together")
+    await reach(cluster, "PPP", "n1")
+
+
 async def promotion_is_declined(cluster: SimCluster) -> None:
     """Only the monitor shows that the instance has not joined. It must not get the address."""
     cluster.world.database.declines.add("n1")
@@ -361,6 +374,7 @@ STORIES = (
     (restart_halts, ROLES),
     (address_follows_healthy_instances, CLONES),
     (all_are_primaries, PEERS),
+    (first_primary_is_promoted_alone, PEERS),
     (promotion_is_declined, PEERS),
     (another_group_needs_an_instance, CLONES),
     (runs_changes, ROLES),
