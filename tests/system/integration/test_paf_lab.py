@@ -4,9 +4,11 @@ The row `paf` of the acceptance tests has the ordinary faults. Here are those th
 allow or its columns lack: a second primary, and a forced stop.
 """
 
+import json
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -104,13 +106,22 @@ def start_example(lab: LabUnderTest) -> None:
     serves_all_writes(lab)
 
 
-def until_status(text: str, *, shown: bool = True) -> None:
-    eventually(lambda: (text in in_process("status", "-o", "json")[1]) == shown, text, WAIT_S)
+def instances() -> list[dict[str, Any]]:
+    found: list[dict[str, Any]] = json.loads(in_process("status", "-o", "json")[1])["groups"]
+    return list(found[0]["instances"])
+
+
+def all_can_take_over() -> None:
+    def is_so() -> bool:
+        return all(int(one["score"] or -1) >= 0 and not one["reason"] for one in instances())
+
+    eventually(is_so, "each instance is healthy and has a score", WAIT_S)
 
 
 def survives_a_promotion_by_hand(lab: LabUnderTest) -> None:
+    all_can_take_over()
     as_postgres(lab, "n3", f"{PROGRAMS}/pg_ctl", "promote")
-    until_status("promoted by hand")
+    eventually(lambda: "promoted by hand" in instances()[2]["reason"], "n3 is demoted", WAIT_S)
     assert roles(lab) == "RPR"
     serves_all_writes(lab)
     # PAF would now prefer n3, for its higher timeline.
@@ -122,27 +133,22 @@ def survives_a_promotion_by_hand(lab: LabUnderTest) -> None:
     prepare(lab, "n3", "copy", ADDRESS)
     clusterctl("undrain", "n3")
     has_replicas(lab, 2)
-    until_status('"score": "-', shown=False)
-    until_status("promoted by hand", shown=False)
+    all_can_take_over()
 
 
 def survives_a_forced_stop_after_a_crash(lab: LabUnderTest) -> None:
     """Without the store nothing may recover the database, so PAF refuses to stop it."""
-    clusterctl("set", "group/pg", "onStoreLoss=stop")
-    clusterctl("move", "pg", "--to", "n2")  # a grant carries the setting
-    has_replicas(lab, 2)
-    until_status('"score": "-', shown=False)
     boots = [power.read(lab.plan.node_directory(name)).boot_id for name in SERVERS]
-    for name in ("n1", "n3"):
+    for name in ("n2", "n3"):
         lab.lab("pause", f"{name}/etcd")
-    lab.output("n2", "sh", "-c", f"kill -KILL $(head -n 1 {DATA}/postmaster.pid)")
-    logs = lab.plan.node_directory("n2") / "log"
+    lab.output("n1", "sh", "-c", f"kill -KILL $(head -n 1 {DATA}/postmaster.pid)")
+    logs = lab.plan.node_directory("n1") / "log"
 
     def is_refused() -> bool:
         return any(b"could not stop it" in log.read_bytes() for log in logs.glob("*.log"))
 
     eventually(is_refused, "PAF refuses the stop", WAIT_S)
-    for name in ("n1", "n3"):
+    for name in ("n2", "n3"):
         lab.lab("resume", f"{name}/etcd")
     serves_all_writes(lab)
     assert roles(lab).count("P") == 1
@@ -151,6 +157,7 @@ def survives_a_forced_stop_after_a_crash(lab: LabUnderTest) -> None:
 
 def test_no_commit_is_lost_and_no_server_is_reset(lab: LabUnderTest) -> None:
     start_example(lab)
+    clusterctl("set", "group/pg", "onStoreLoss=stop")  # the next grant carries it
     survives_a_promotion_by_hand(lab)
     survives_a_forced_stop_after_a_crash(lab)
     (lab.directory / "shared/enough").touch()
