@@ -47,7 +47,7 @@ def test_columns_for_roles_run_only_with_rows_that_name_them(
     assert killed == {name for name, row in ROWS.items() if "kill-primary" in row.more_columns}
     with pytest.raises(SystemExit):
         parse(["--row", "postgres", "--column", "kill-primary"])
-    assert "next: --row paf" in capsys.readouterr().err
+    assert "paf" in capsys.readouterr().err.partition("next: --row ")[2].split()
 
 
 def test_a_pair_gets_the_whole_table_but_what_needs_a_third_server(

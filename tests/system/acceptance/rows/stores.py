@@ -44,7 +44,7 @@ def _is_redis_primary(process: Path) -> bool:
 
 REDIS = Row(
     name="redis",
-    host=171,
+    host=143,
     port=6379,
     protocol=protocols.Redis,
     process="/usr/bin/redis-server ",
@@ -52,7 +52,7 @@ REDIS = Row(
     more_columns=("kill-primary", "kill-replica"),
     is_primary=_is_redis_primary,
     on_all_servers=True,
-    more_specs=_specs("redis", 171, "primary-replica", {"wait_last_known_master": "true"}),
+    more_specs=_specs("redis", 143, "primary-replica", {"wait_last_known_master": "true"}),
     install="""
         printf '%s\\n' 'bind 0.0.0.0' 'protected-mode no' 'appendonly yes' 'appendfsync always' \
             'replicaof no-such-master 6379' 'repl-diskless-sync-delay 0' >>/etc/redis/redis.conf
@@ -106,15 +106,15 @@ _GALERA_PARAMETERS = {
 }
 GALERA = Row(
     name="galera",
-    host=172,
+    host=144,
     port=3307,
     protocol=protocols.Mariadb,
     process=f"/usr/sbin/mariadbd --defaults-file={_GALERA_FILE} ",
     main_process=f"/usr/sbin/mariadbd --defaults-file={_GALERA_FILE} (?!.*--wsrep.recover)",
     more_columns=("kill-primary",),
-    is_primary=holds_address(172),
+    is_primary=holds_address(144),
     on_all_servers=True,
-    more_specs=_specs("galera", 172, "all-primary", _GALERA_PARAMETERS),
+    more_specs=_specs("galera", 144, "all-primary", _GALERA_PARAMETERS),
     # Only the last server has the data: before Galera has ever run, the agent bootstraps there.
     install=write_file(_GALERA_FILE, _GALERA_SETTINGS)
     + write_file("/etc/default/clustercheck", _GALERA_CHECK)
