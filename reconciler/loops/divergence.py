@@ -18,16 +18,24 @@ class Divergence:
     def __init__(self, state: AgentState, group: str, resource: str) -> None:
         self._state, self._group, self._resource = state, group, resource
         self._unwritten: list[Change] = []
+        self._is_rival = False
 
     async def note_promotion(self, snapshot: Snapshot) -> None:
         """Note a promotion by hand. Without another primary it is the operator's choice of data."""
-        if not instances.follows_a_primary(snapshot, self._group):
-            self._unwritten = [self._mark(None)]
-        else:  # the monitor has scored it as a primary
-            score = f"master-{self._resource}"
-            removals = (Change(snapshot.me, score, None, kept) for kept in (True, False))
-            self._unwritten = [self._mark("true"), *removals]
+        self._is_rival = instances.follows_a_primary(snapshot, self._group)
+        self._unwritten = [self._mark("true" if self._is_rival else None)]
         await self._write(snapshot)
+
+    async def drop_score(self, snapshot: Snapshot) -> None:
+        """Remove the score, so that only a later one removes the mark.
+
+        Call it after the notification before the demotion. Until the primary has run that, its
+        monitor may still store a score from what it saw before the promotion.
+        """
+        if self._is_rival:
+            score = f"master-{self._resource}"
+            self._unwritten += (Change(snapshot.me, score, None, kept) for kept in (True, False))
+            await self._write(snapshot)
 
     async def review(self, snapshot: Snapshot, role: InstanceRole) -> None:
         """Repeat the writes that have failed, or remove a mark that is no longer needed."""

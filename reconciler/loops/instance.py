@@ -5,8 +5,9 @@ clearly succeed is stopped; an instance that is primary without the group's gran
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 
 from reconciler.decide.local.elsewhere import has_run
 from reconciler.decide.ownership.waits import runs
@@ -167,8 +168,13 @@ class Instance:
         with suppress(HostError):  # the periodic update repeats this, and reports the error
             await self._state.send_kill_list()
 
-    async def demote(self, intent: Intent) -> bool:
-        """Demote the instance, with `turn` held. Return whether the monitor confirms it."""
+    async def demote(
+        self, intent: Intent, first: Callable[[], Awaitable[None]] | None = None
+    ) -> bool:
+        """Demote the instance, with `turn` held. Return whether the monitor confirms it.
+
+        `first` runs between the notification and the action.
+        """
         me, began = self._state.me, self._state.clock.now()
         if self.role is not InstanceRole.PRIMARY:
             self.restart("it has failed as primary", failed=True)
@@ -176,6 +182,8 @@ class Instance:
                 intent = Intent(demote=(me,), stop=(me,), start=(me,), promote=(me,))
         try:
             async with self.step("demote", intent):
+                if first is not None:
+                    await first()
                 await self.driver.run_action("demote", self._always())
                 self.set_role(await self.driver.check_role(self._always(), periodic=False))
         except ResourceError as error:
@@ -291,7 +299,8 @@ class Instance:
                 )
                 await self._divergence.note_promotion(snapshot)
                 # Not `end_role`: its monitor action would score the instance as a primary again.
-                if not await self.demote(Intent(demote=(me,))):
+                drop_score = partial(self._divergence.drop_score, snapshot)
+                if not await self.demote(Intent(demote=(me,)), drop_score):
                     await self._stop_as_primary()
             else:
                 await self._divergence.review(snapshot, self.role)

@@ -4,6 +4,7 @@ import asyncio
 from dataclasses import replace
 
 from reconciler.decide.records import OperationKind
+from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.records.roles import Intent
 from tests.simulation.roles.steps import (
     ROLES,
@@ -237,9 +238,15 @@ async def replica_promoted_by_hand_is_not_elected(cluster: SimCluster) -> None:
     await begin(cluster)
     database = cluster.world.database
     database.positions["n3"], database.scores["n3"] = 1, "1001"
-    database.action_s["demote"] = 1.0
+    database.action_s |= {"demote": 1.0, "notify": 0.5}
     promote_by_hand(cluster, "n3")
+    await until_action(cluster, "n1", "pre-demote")
+    key = cluster.keys.attributes("n3")
+    known = Attributes.from_bytes(cluster.world.state.get(key).value)
+    late = {**known.kept, "master-pg": "990"}  # from a monitor that had begun on the primary
+    cluster.store(key, known.model_copy(update={"kept": late}).to_bytes())
     await until(cluster, lambda: "demote n3" in actions(cluster), "the demotion")
+    expect(b"master-pg" not in cluster.world.state.get(key).value, "its old scores are removed")
     database.scores["n3"] = "-1000"
     await reach(cluster, "PRR", "n1")
     refused = await ask(cluster, MOVE, "group/a", "n3")

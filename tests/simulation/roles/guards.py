@@ -35,8 +35,8 @@ def no_confirmed_demotion(patch: Patch) -> None:
     """A group is released only when the monitor says replica, or the instance was stopped."""
     demote = instance.Instance.demote
 
-    async def believed(self: instance.Instance, intent: Any) -> bool:
-        await demote(self, intent)
+    async def believed(self: instance.Instance, *arguments: Any) -> bool:
+        await demote(self, *arguments)
         return True
 
     patch.setattr(instance.Instance, "demote", believed)
