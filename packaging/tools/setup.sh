@@ -73,6 +73,7 @@ missing_packages() {
   if [ "$wish" = bench ]; then
     have fio || printf 'fio '
     have keepalived || printf 'keepalived '
+    have haproxy || printf 'haproxy '
   fi
   case $wish in long | acceptance | data | bench) have mkfs.ext4 || printf 'e2fsprogs ' ;; esac
   case $wish in long | bench) have chromium || printf 'chromium ' ;; esac

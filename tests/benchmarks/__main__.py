@@ -34,6 +34,7 @@ from tests.benchmarks import (
     pair,
     peers,
     place,
+    proxies,
     report,
     scale,
     soak,
@@ -54,6 +55,7 @@ BY_NAME = {
     "mirror-engines": mirror_engines.measure,
     "mixed": lambda _: mixed.measure(),
     "pair": pair.measure,
+    "proxies": proxies.measure,
     "stalls": lambda _: tolerance.measure("default"),
     "stalls-virtual": lambda _: tolerance.measure("virtual"),
 }

@@ -32,6 +32,8 @@ MEANINGS = {
     "kill": "The service is killed.",
     "address": "The floating address is deleted by hand.",
     "move": "A planned move.",
+    "move-proxies": "A planned move of an address between HAProxys that run everywhere.",
+    "move-bare": "The same for a group that has only an address, in the same lab.",
     "console-cold": "From the login link to a live page, on a server that nobody has asked yet.",
     "console-first-view": "Until Chromium paints the first page, with an empty cache.",
     "console-wire": "What that page and its files take on the wire.",

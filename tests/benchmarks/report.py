@@ -41,6 +41,7 @@ GOALS: dict[tuple[str, str], Goal] = {
     **{("kill", profile): Goal(40, "own-start") for profile in ("default", "fast-lan")},
     **{("address", profile): Goal(50) for profile in ("default", "fast-lan")},
     **{("move", profile): Goal(60, "own-start") for profile in ("default", "fast-lan")},
+    ("move-proxies", "default"): Goal(0, "move-bare", 1.2),
     ("apply", "default"): Goal(4000),
     ("status", "default"): Goal(250),
     ("idle-cpu", "default"): Goal(1.5),

@@ -124,8 +124,8 @@ class Lab:
 class Client(LabProgram):
     """Runs the HTTP client inside the lab. `outages` lists the outages longer than `gap_ms`."""
 
-    def __init__(self, lab: Lab, gap_ms: int = 50) -> None:
-        program = [client_program.__file__, ADDRESS, str(PORT), str(gap_ms)]
+    def __init__(self, lab: Lab, gap_ms: int = 50, address: str = ADDRESS) -> None:
+        program = [client_program.__file__, address, str(PORT), str(gap_ms)]
         super().__init__(lab.directory, program, STEP_S)
         self.gap_ms = gap_ms
         self.outages: list[Outage] = []
