@@ -1,5 +1,6 @@
 """The examples of services and of operating forms: applied, failed over, and used by a client."""
 
+import re
 import shutil
 from pathlib import Path
 
@@ -98,3 +99,32 @@ def test_haproxy_and_postgres_survive_two_crashes(tmp_path: Path) -> None:
             until_served(lab, "121")
             assert ran_on("front")[-1] != victim
         assert lab.output("client", *psql, "select x from t order by x").split() == ["n1", "n2"]
+
+
+@pytest.mark.skipif("haproxy" in MISSING, reason="not installed: haproxy")
+def test_an_address_moves_between_running_haproxys(tmp_path: Path) -> None:
+    readme = (EXAMPLES / "27-haproxy-everywhere/README.md").read_text()
+    prepare, commands = re.findall(r"```sh machine\n(.*?)```", readme, re.DOTALL)
+    servers = ("n1", "n2", "n3")
+    with LabUnderTest.running(tmp_path / "lab", "--systemd", shown=SHOWN) as lab:
+
+        def pids() -> list[str]:
+            show = ("systemctl", "show", "--value", "--property=MainPID", "haproxy")
+            return [lab.output(server, *show).strip() for server in servers]
+
+        shutil.copytree(EXAMPLES / "10-haproxy", lab.directory / "shared/examples/10-haproxy")
+        for server in servers:
+            lab.output(server, "sh", "-ec", prepare.replace("apt-get install haproxy", "cd /srv"))
+        clusterctl("apply", "examples/13-two-way-standby/same.yaml")  # the backends
+        *start, move = (line.split()[1:] for line in commands.splitlines())
+        for words in start:
+            clusterctl(*words)
+        before = pids()
+        clusterctl(*move)
+        until_served(lab, "128")
+        assert (ran_on("edge"), pids()) == (["n1", "n2"], before)
+
+        lab.output("n2", "systemctl", "kill", "--signal=KILL", "haproxy")
+        until_on(edge="n1")
+        until_served(lab, "128")
+        until(lambda: pids()[1] not in ("0", before[1]), "HAProxy runs again on n2")
