@@ -1,12 +1,18 @@
 """Reads and sets aside the files that a pair keeps on this server, when its store is replaced."""
 
 import os
+import secrets
+from collections.abc import Collection, Mapping
+from contextlib import suppress
 from datetime import UTC, datetime
 
 from clusterctl.host.layout import BootstrapError, Layout
 from reconciler.adapters.linux.mirror_checkpoints import end_all_lineages
 from reconciler.adapters.linux.pair_files import LinuxPairFiles
 from reconciler.adapters.linux.spare_process import SpareProcess
+from reconciler.decide.keys import Keys
+from reconciler.decide.records.mirror_status import MirrorCheckpoints
+from reconciler.decide.records.pair import Spare
 from reconciler.files import sync_directory
 from reconciler.spare import SparePaths
 
@@ -39,6 +45,30 @@ def give_up_mirrors(layout: Layout) -> None:
             end_all_lineages(layout.state / "mirrors")
     except OSError as error:
         raise BootstrapError(f"the mirrors of the fork cannot be given up: {error}") from error
+
+
+def forked_peer(layout: Layout) -> str:
+    """Return the server whose history differs from this one's, or "" if no fork is known."""
+    try:
+        fork = files(layout).fork()
+    except OSError as error:
+        raise BootstrapError(f"the files of the former pair cannot be read: {error}") from error
+    return fork.peer if fork else ""
+
+
+def given_up(keys: Keys, values: Mapping[str, bytes], servers: Collection[str]) -> dict[str, bytes]:
+    """Return the records that end the mirror lineages of `servers`, if `values` are a pair's.
+
+    Such a server may have been powered off before it could learn of a fork, so its own files cannot
+    decide this.
+    """
+    if sum(key.startswith(keys.token("server-")) for key in values) > 2:
+        return {}
+    with suppress(ValueError):  # an unreadable record may be that of a pair
+        if keys.spare not in values or not Spare.from_bytes(values[keys.spare]).wanted:
+            return {}
+    record = MirrorCheckpoints(counts={}, given_up=secrets.token_hex(4))
+    return {keys.mirror_checkpoints(name): record.to_bytes() for name in servers}
 
 
 async def set_aside(layout: Layout) -> None:

@@ -75,11 +75,16 @@ class Plan:
 
 
 def is_under_way(layout: Layout, backup: Backup) -> bool:
+    found = _marked(layout)
+    return bool(found) and found.get("backup") == _digest(backup)
+
+
+def _marked(layout: Layout) -> dict[str, str]:
     try:
         found = json.loads((layout.state / MARKER).read_text())
     except (OSError, ValueError):
-        return False
-    return isinstance(found, dict) and found.get("backup") == _digest(backup)
+        return {}
+    return found if isinstance(found, dict) else {}
 
 
 def abandon(layout: Layout) -> None:
@@ -282,7 +287,9 @@ def make_room(todo: Plan) -> None:
     # store's identity.
     if layout.etcd_config.exists():
         layout.etcd_config.replace(_former_config(layout))
-    write_file(todo.marker, json.dumps({"backup": todo.digest}) + "\n")
+    # The fork file is moved aside next, but a repeated restore still needs to know of the fork.
+    peer = pair_remains.forked_peer(layout) or _marked(layout).get("forked_peer", "")
+    write_file(todo.marker, json.dumps({"backup": todo.digest, "forked_peer": peer}) + "\n")
     if (layout.etcd_data / "member").exists():
         stamp = datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
         layout.etcd_data.rename(layout.state / f"etcd.before-restore-{stamp}")
@@ -303,9 +310,10 @@ async def fill(todo: Plan, wait_s: float) -> int:
     Return the number of keys. This can be repeated.
     """
     await first_server.secure_first_server(todo.layout, todo.facts, todo.identity, wait_s)
-    await _admit_agents(todo)
     store = open_store(todo.layout, todo.facts.cluster, (todo.endpoint,), patient=True)
     try:
+        await _give_up_mirrors(store, todo)  # before the other agents can read the store
+        await _admit_agents(todo)
         count = await _put_all(store, todo)
     finally:
         await store.close()
@@ -314,6 +322,12 @@ async def fill(todo: Plan, wait_s: float) -> int:
     )
     todo.marker.unlink(missing_ok=True)
     return count
+
+
+async def _give_up_mirrors(store: Store, todo: Plan) -> None:
+    servers = {*todo.lost, _marked(todo.layout).get("forked_peer", "")} - {""}
+    for key, value in pair_remains.given_up(todo.keys, todo.backup.values, servers).items():
+        await store.commit(Transaction((), (Put(key, value),)))
 
 
 async def _admit_agents(todo: Plan) -> None:

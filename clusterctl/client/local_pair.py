@@ -94,6 +94,16 @@ def or_local_pair(cli: CliContext) -> Iterator[None]:
         raise Failure(failure.message, failure.code, step) from error
 
 
+def operator_needed(cli: CliContext) -> str:
+    """Return what this server's agent asks of an operator while the store cannot say so, or ""."""
+    pair = local_pair(cli)
+    if pair is None or pair.report is None or not pair.advice.next_command:
+        return ""
+    if pair.report.has_store and pair.condition != Condition.FORKED:
+        return ""
+    return f"{pair.text}; next: {pair.next_command}"
+
+
 def local_pair(cli: CliContext) -> LocalPair | None:
     """Return None unless this machine is in the chosen cluster's pair, and the user is root."""
     from reconciler.config import load_config

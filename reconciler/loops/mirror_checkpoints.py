@@ -8,6 +8,7 @@ from contextlib import suppress
 from reconciler.decide.records.mirror_status import MirrorCheckpoints
 from reconciler.loops.owned_records import TIMEOUT_S, NotRead, read_record
 from reconciler.loops.state import AgentState
+from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import DiskBindings
 from reconciler.ports.store import Put, StoreError, Transaction, Unchanged
 
@@ -28,12 +29,16 @@ class MirrorCheckpointLoop:
 
     async def run(self) -> None:
         while True:
-            with suppress(NotRead, StoreError):  # other loops report an unreachable store
+            # Other loops report an unreachable store, and a system disk that is full or broken.
+            with suppress(NotRead, StoreError, HostError):
                 await self.step()
             await self._state.clock.sleep(RETRY_S if self._revision is None else INTERVAL_S)
 
     async def step(self) -> None:
-        """Store the mirror counters that have increased. Raises `NotRead` and `StoreError`."""
+        """Store the mirror counters that have increased.
+
+        Raises `NotRead`, `StoreError` and `HostError`.
+        """
         state = self._state
         key = state.keys.mirror_checkpoints(state.me)
         # A snapshot with memory resets this agent too. It then has to open a new session.
@@ -41,6 +46,8 @@ class MirrorCheckpointLoop:
         if self._revision is None or session != self._session:
             self._revision = None
             revision, record = await read_record(state, key, MirrorCheckpoints)
+            if record is not None and record.given_up:  # before any engine may start
+                await self._mirrors.end_lineages(record.given_up)
             self._revision, self._session = revision, session
             self._counts = dict(record.counts) if record else {}
             self._mirrors.use_checkpoints(self._counts)

@@ -43,6 +43,7 @@ WRITE_TIMEOUT_S = 1.0
 WRITE_BACKOFF_S = 0.05
 STEP_BACKOFF_S = 0.5
 SAVE_BACKOFF_S = 10.0
+SAVE_REVISION_EVERY_S = 5.0
 TICKET_LENGTH = 12
 
 
@@ -67,7 +68,8 @@ class PairLoop:
         self._memory = memory if memory and memory.boot_id == state.boot_id else None
         self._holder, self._fork = self._files.holder(), self._files.fork()
         self._is_holder_flushed, self._is_holder_saved, self._is_fork_saved = False, True, True
-        self._tickets = self._saved_tickets = (self._files.tickets() or Tickets()).vouched
+        self._tickets = self._saved_tickets = self._files.tickets() or Tickets()
+        self._tickets_saved_at = NEVER
         self._saving: asyncio.Task[None] | None = None
         self._took_at = NEVER
         self._orders: Orders | None = None
@@ -114,12 +116,16 @@ class PairLoop:
     def _note_tickets(self, view: View) -> None:
         """Save the tickets beside the loop. They only reveal forks, so no step waits for them."""
         self._tickets = history.vouched_tickets(view)
-        if self._tickets != self._saved_tickets and (self._saving is None or self._saving.done()):
+        if self._tickets == self._saved_tickets or (self._saving and not self._saving.done()):
+            return
+        is_new = self._tickets.vouched != self._saved_tickets.vouched
+        if is_new or view.now - self._tickets_saved_at >= SAVE_REVISION_EVERY_S:
+            self._tickets_saved_at = view.now
             self._saving = asyncio.create_task(self._save_tickets(self._tickets))
 
-    async def _save_tickets(self, tickets: tuple[str, ...]) -> None:
+    async def _save_tickets(self, tickets: Tickets) -> None:
         try:
-            await self._files.save_tickets(Tickets(vouched=tickets))
+            await self._files.save_tickets(tickets)
             self._saved_tickets = tickets
         except OSError:  # the check of the system disk reports this
             await self._state.clock.sleep(SAVE_BACKOFF_S)
@@ -195,6 +201,7 @@ class PairLoop:
             was_unpaired=self._was_unpaired,
             is_fork_set_aside=self._is_fork_set_aside(),
             tickets=self._tickets,
+            revision=state.cache.revision,
         )
 
     def _is_fork_set_aside(self) -> bool:

@@ -204,6 +204,13 @@ class DiskBindings(Protocol):
         """
         ...
 
+    async def end_lineages(self, occasion: str) -> None:
+        """Make every mirrored disk count as reverted, once for each `occasion`.
+
+        Raises `HostError`.
+        """
+        ...
+
     async def advance_checkpoints(self) -> Mapping[str, int]:
         """Increment the checkpoint counter of each mirrored disk that was written to.
 

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import sys
+from contextlib import suppress
 
 import click
 
@@ -13,6 +14,7 @@ from clusterctl.client.failure import explained
 from clusterctl.client.local_pair import (
     LocalPair,
     PairWithoutQuorum,
+    operator_needed,
     or_local_pair,
     raise_if_forked,
 )
@@ -20,6 +22,7 @@ from clusterctl.client.quorum import QuorumLost
 from clusterctl.render.instances import roles_cell
 from clusterctl.render.jobs import job_lines
 from clusterctl.render.rows import fencing
+from clusterctl.text.notes import note
 from clusterctl.text.style import Style
 from clusterctl.text.table import clean, since, table
 from clusterctl.views.cluster_state import ClusterState, follow, read_cluster_state
@@ -40,6 +43,7 @@ _CHECK = {
 
 SLOW_MEMBERS_S = 8.0
 MAX_INCIDENTS = 5
+LOCAL_REPORT_EVERY_S = 1.0
 
 
 @click.command(cls=ClusterCommand)
@@ -99,15 +103,32 @@ async def _watch(cli: CliContext, output: str) -> None:
     clear = sys.stdout.isatty() and output != "json"
     async with connected(cli) as connection:
         name = connection.settings.cluster
-        async for cluster in follow(connection):
-            found = cluster_health(cluster, await connection.store.members())
-            if output == "json":
-                click.echo(json.dumps(found.to_json(name)))
-                continue
-            lines = status_lines(name, cluster, found, cli.style)
-            end = "" if clear else "\n"
-            text = "\n".join(cli.style.plain(line) for line in lines)
-            click.echo(("\x1b[H\x1b[J" if clear else "") + text + end)
+        local = asyncio.create_task(_tell_local_pair(cli))
+        try:
+            async for cluster in follow(connection):
+                found = cluster_health(cluster, await connection.store.members())
+                if output == "json":
+                    click.echo(json.dumps(found.to_json(name)))
+                    continue
+                lines = status_lines(name, cluster, found, cli.style)
+                end = "" if clear else "\n"
+                text = "\n".join(cli.style.plain(line) for line in lines)
+                click.echo(("\x1b[H\x1b[J" if clear else "") + text + end)
+        finally:
+            local.cancel()
+
+
+async def _tell_local_pair(cli: CliContext) -> None:
+    """Say when this server of a pair needs an operator, which no store can report then."""
+    told = ""
+    while True:
+        await asyncio.sleep(LOCAL_REPORT_EVERY_S)
+        text = ""
+        with suppress(OSError):
+            text = operator_needed(cli)
+        if text and text != told:
+            note(clean(text))
+        told = text
 
 
 def _check(cli: CliContext) -> int:

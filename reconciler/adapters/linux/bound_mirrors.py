@@ -86,6 +86,10 @@ class BoundMirrors(LinuxMirrorEngines):
         self._published = published
         self._has_published.set()
 
+    async def end_lineages(self, occasion: str) -> None:
+        end = partial(checkpoints.end_all_lineages, prefix=occasion)
+        await self._io("metadata", end, bindings.state_file(""))
+
     async def advance_checkpoints(self) -> Mapping[str, int]:
         counts = {}
         for name, side in tuple(self._sides.items()):

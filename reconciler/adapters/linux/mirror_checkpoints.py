@@ -54,13 +54,14 @@ def was_reset(binding: Binding, published: Mapping[str, int]) -> bool:
     return found.count < published.get(found.id, 0) or not found.id.startswith(_id_prefix())
 
 
-def end_all_lineages(directory: Path) -> None:
+def end_all_lineages(directory: Path, prefix: str = "") -> None:
     """Make every mirrored disk of this server count as reset. Its data stays as it is.
 
-    `directory` is the state directory of the mirrors.
+    `directory` is the state directory of the mirrors. A second call with the same `prefix` changes
+    nothing.
     """
     directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-    replace_file(directory / _PREFIX_FILE, secrets.token_hex(4), durable=True)
+    replace_file(directory / _PREFIX_FILE, prefix or secrets.token_hex(4), durable=True)
 
 
 def _id_prefix() -> str:

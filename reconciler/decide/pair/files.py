@@ -39,7 +39,8 @@ class Holder(Record):
     """The holder file: while it exists, this server has the spare vote, also after a reboot.
 
     `ended` is the peer's ticket that was yielded or fenced. `fence` is the proof, if the peer did
-    not yield. `recorded` means that the store has this file's `id`, and the proof.
+    not yield. `recorded` means that the store has this file's `id`, and the proof;
+    `recorded_at` is a store revision at which it did.
     """
 
     id: str
@@ -47,6 +48,7 @@ class Holder(Record):
     ended: str = ""
     fence: FenceRecord | None = None
     recorded: bool = False
+    recorded_at: int = 0
 
 
 class Fork(Record):
@@ -61,9 +63,13 @@ class Fork(Record):
 
 
 class Tickets(Record):
-    """This server's last tickets that the peer has vouched for, oldest first; kept across boots."""
+    """This server's last tickets that the peer has vouched for, oldest first; kept across boots.
+
+    `revision` is one that the store had reached while the last of them was valid.
+    """
 
     vouched: tuple[str, ...] = ()
+    revision: int = 0
 
 
 class Orders(Record):

@@ -5,9 +5,10 @@ them. A fork is saved on both servers, and lasts until an operator has chosen on
 """
 
 from reconciler.decide.actions import Reason
-from reconciler.decide.pair.files import Fork, Memory
+from reconciler.decide.pair.files import Fork, Memory, Tickets
 from reconciler.decide.pair.steps import SaveFork, SaveMemory, Step
 from reconciler.decide.pair.view import Histories, View
+from reconciler.decide.pair.word import Word
 
 SINCE_BOOT = "boot"
 KEPT_TICKETS = 256
@@ -43,15 +44,31 @@ def is_unchecked(view: View) -> bool:
 def note_comparison(view: View, memory: Memory) -> Step | None:
     if is_compared(view) or view.findings.histories is not Histories.SAME:
         return None
+    if view.word is None and view.other is not None and view.other.record.holds:
+        return None  # only its heartbeats show whether a holder was reverted
     return SaveMemory(memory.model_copy(update={"compared": _occasion(view)}))
 
 
-def vouched_tickets(view: View) -> tuple[str, ...]:
-    """Return `view.tickets`, with the present ticket once the peer says that it vouches for it."""
+def vouched_tickets(view: View) -> Tickets:
+    """Return `view.tickets`, brought up to date while the peer vouches for the present ticket."""
     word, ticket = view.word, view.memory.ticket if view.memory else ""
-    if word is None or word.holds or not ticket or word.vouched != ticket or ticket in view.tickets:
+    if word is None or word.holds or not ticket or word.vouched != ticket:
         return view.tickets
-    return (*view.tickets, ticket)[-KEPT_TICKETS:]
+    known, other = view.tickets.vouched, view.other
+    if ticket not in known:
+        return Tickets(vouched=(*known, ticket)[-KEPT_TICKETS:])
+    # The peer may have taken the vote since its last heartbeat, but then its record says so.
+    if other is None or other.record.holds or view.revision <= view.tickets.revision:
+        return view.tickets
+    return Tickets(vouched=known, revision=view.revision)
+
+
+def is_reverted(holder: Word, own: Tickets) -> bool:
+    """Return whether a holder took the vote in a state that this server had already left."""
+    if holder.ended in own.vouched[:-1]:
+        return True
+    # A take is stored after every write that was committed while the ended ticket was valid.
+    return holder.ended in own.vouched and 0 < holder.recorded_at <= own.revision
 
 
 def notice_fork(view: View, memory: Memory) -> Step | None:
@@ -68,7 +85,7 @@ def evidence(view: View, memory: Memory) -> str:
     if holder is not None and word is not None and word.holds:
         return f"both {view.me} and {peer} have taken the spare vote"
     # The member that is ahead may never serve a read then, so the two cannot be compared.
-    if word is not None and word.holds and word.ended in view.tickets[:-1]:
+    if word is not None and word.holds and is_reverted(word, view.tickets):
         return f"{peer} uses the spare vote with an older state, as after a revert to a snapshot"
     if view.findings.histories is Histories.DIFFERENT:
         return f"the store members of {view.me} and {peer} have different data at the same revision"

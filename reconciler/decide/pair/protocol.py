@@ -147,7 +147,8 @@ def hold(view: View, memory: Memory) -> Step | None:
     else:
         return Retire(Reason.of("spare_vote_retired", server=memory.peer))
     if not holder.recorded and own is not None and own.record.holds == holder.id:
-        return SaveHolder(holder.model_copy(update={"recorded": True}))
+        changes = {"recorded": True, "recorded_at": own.mod_revision}
+        return SaveHolder(holder.model_copy(update=changes))
     return None
 
 

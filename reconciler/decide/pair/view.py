@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from reconciler.decide.hearing import PeersView, PeerView
-from reconciler.decide.pair.files import Fork, Holder, Memory, Orders
+from reconciler.decide.pair.files import Fork, Holder, Memory, Orders, Tickets
 from reconciler.decide.pair.word import Word, decode, short
 from reconciler.decide.records import FenceRecord
 from reconciler.decide.records.pair import Vote
@@ -132,7 +132,8 @@ class View:
     rehearses: bool = False  # a rehearsal is due; see `Word.rehearses`
     was_unpaired: bool = False  # this agent has seen the cluster before it became a pair
     is_fork_set_aside: bool = False  # an operator's command has replaced this server's store
-    tickets: tuple[str, ...] = ()  # see `files.Tickets`
+    tickets: Tickets = field(default_factory=Tickets)
+    revision: int = 0  # the highest store revision that this agent has seen
 
     @property
     def peer(self) -> PeerView | None:

@@ -32,11 +32,13 @@ class Word:
     forked: bool = False
     cut_off: bool = False
     probing: bool = False
+    recorded_at: int = 0
 
     def encode(self) -> str:
         flags = "".join(letter for letter, name in _FLAGS.items() if getattr(self, name))
         tickets = self.member, self.ticket, self.yielded, self.vouched, self.holds, self.ended
-        return ",".join((*tickets, str(self.groups), flags))
+        recorded = (str(self.recorded_at),) if self.recorded_at else ()
+        return ",".join((*tickets, str(self.groups), flags, *recorded))
 
 
 def short(member: str) -> str:
@@ -52,4 +54,7 @@ def decode(text: str) -> Word | None:
         return None
     member, ticket, yielded, vouched, holds, ended, groups, letters = parts[:8]
     flags = {name: letter in letters for letter, name in _FLAGS.items()}
-    return Word(member, ticket, yielded, vouched, holds, ended, int(groups), **flags)
+    at = int(parts[8]) if parts[8:] and parts[8].isdecimal() else 0
+    return Word(
+        member, ticket, yielded, vouched, holds, ended, int(groups), recorded_at=at, **flags
+    )

@@ -29,6 +29,7 @@ def own_word(view: View, memory: Memory) -> Word:
         forked=view.fork is not None,
         cut_off=found.reaches_targets is False,
         probing=view.is_troubled and not view.has_probed,
+        recorded_at=holder.recorded_at if holder else 0,
     )
 
 

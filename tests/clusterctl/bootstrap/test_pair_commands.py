@@ -137,6 +137,18 @@ async def test_only_the_loser_of_a_fork_gives_up_its_mirrors(layout: Layout) -> 
     assert [path.name for path in layout.state.glob("mirrors/*")] == ["checkpoint-prefix"]
 
 
+@pytest.mark.parametrize(
+    ("servers", "wanted", "is_given_up"), [(2, True, True), (3, True, False), (2, False, False)]
+)
+def test_only_a_pair_gives_up_the_mirrors_of_a_lost_server(
+    servers: int, wanted: bool, is_given_up: bool
+) -> None:
+    values = {KEYS.token(f"server-n{n + 1}"): b"" for n in range(servers)}
+    values[KEYS.spare] = Spare(wanted=wanted).to_bytes()
+    found = pair_remains.given_up(KEYS, values, ["n2"])
+    assert list(found) == [KEYS.mirror_checkpoints("n2")] * is_given_up
+
+
 async def test_a_forked_server_joins_only_by_discarding_its_store(layout: Layout) -> None:
     pair_remains.refuse_if_forked(layout)
     await pair_remains.files(layout).save_fork(Fork(member="a1", peer="n2", evidence="e"))

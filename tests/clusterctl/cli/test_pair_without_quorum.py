@@ -1,14 +1,16 @@
 """`status`, `why` and `fence` on a server of a pair whose store has no quorum."""
 
+import asyncio
 import json
 import time
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from clusterctl.actions import local_fence
+from clusterctl.cli.commands import status
 from reconciler.adapters.linux.pair_files import LinuxPairFiles
 from reconciler.config import AgentConfig, dump_config
 from reconciler.decide.pair.files import (
@@ -41,10 +43,9 @@ class Survivor:
         cluster.store_errors.append(NoLeader("no leader"))
 
         async def sleep(clock: SteadyClock, seconds: float) -> None:
-            request = self.files.request()
-            assert request is not None
-            self.requests.append(request)
-            self.agent(request)
+            if (request := self.files.request()) is not None:
+                self.requests.append(request)
+                self.agent(request)
             await original(clock, 0.001)
 
         original = SteadyClock.sleep
@@ -224,3 +225,20 @@ def test_another_machine_is_sent_to_the_survivor(n1: Survivor, tmp_path: Path) -
     n1.cluster.store_errors[:] = [Unavailable("no answer")]
     result = n1.run(*CONFIRM, "--endpoints", "http://memory:1,http://other:1")
     assert (result.code, "as root on the surviving server" in result.err) == (3, True)
+
+
+@pytest.mark.parametrize("has_store", [False, True])
+def test_a_watch_that_has_lost_the_store_shows_the_report_once(
+    n1: Survivor, monkeypatch: pytest.MonkeyPatch, has_store: bool
+) -> None:
+    async def silent(_: object) -> AsyncIterator[None]:
+        for _ in range(20):
+            n1.publish(has_store=has_store)
+            await asyncio.sleep(0)
+        return
+        yield
+
+    n1.cluster.store_errors.clear()
+    monkeypatch.setattr(status, "follow", silent)
+    monkeypatch.setattr(status, "LOCAL_REPORT_EVERY_S", 0)
+    assert n1.run("status", "-w").err.count("next: clusterctl fence confirm n2") == (not has_store)

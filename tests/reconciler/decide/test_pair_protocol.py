@@ -8,19 +8,29 @@ import pytest
 from reconciler.decide.hearing import PeersView, PeerView
 from reconciler.decide.pair import history, shot
 from reconciler.decide.pair.condition import condition
-from reconciler.decide.pair.files import Condition, Fork, Holder, Memory, Orders
+from reconciler.decide.pair.files import Condition, Fork, Holder, Memory, Orders, Tickets
 from reconciler.decide.pair.protocol import decide_pair
-from reconciler.decide.pair.steps import Retire, SaveFork, SaveMemory, Shoot, Sleep, Take, Wake
+from reconciler.decide.pair.steps import (
+    Retire,
+    SaveFork,
+    SaveHolder,
+    SaveMemory,
+    Shoot,
+    Sleep,
+    Take,
+    Wake,
+)
 from reconciler.decide.pair.view import (
     Attempts,
     Findings,
+    Histories,
     Member,
     PeerOff,
     Records,
     SpareState,
     View,
 )
-from reconciler.decide.pair.word import Word
+from reconciler.decide.pair.word import Word, decode
 from reconciler.decide.records import FenceOutcome, FenceRecord
 from reconciler.decide.records.pair import Vote
 from reconciler.decide.snapshot import Stored
@@ -30,6 +40,7 @@ NOW = 100.0
 ORDERS = Orders(member="m", cluster={}, servers=(), levels=(0,))
 HOLDER = Holder(id="h", member="m", ended="t0", recorded=True)
 FENCE = FenceRecord(server="n2", covers=("b2",), outcome=FenceOutcome.CONFIRMED_OFF, executor="n1")
+HOLDING_VOTE = Vote(server="n2", boot_id="b2", member="m", ticket="t2", holds="h")
 NO_PEER = Findings(members_at=NOW, peer=Member.ABSENT, reaches_targets=True)
 
 
@@ -182,7 +193,7 @@ def test_a_holder_that_cannot_retire_wakes_its_spare(changes: dict[str, Any]) ->
 
 @pytest.mark.parametrize(("ended", "is_fork"), [("t0", True), ("t1", False), ("t9", False)])
 def test_a_holder_that_ended_a_superseded_ticket_is_a_fork(ended: str, is_fork: bool) -> None:
-    view = calm(peers=heard(holds="h", ended=ended), tickets=("t0", "t1"))
+    view = calm(peers=heard(holds="h", ended=ended), tickets=Tickets(vouched=("t0", "t1")))
     assert isinstance(step(view), SaveFork) is is_fork
 
 
@@ -193,7 +204,51 @@ def test_a_holder_that_ended_a_superseded_ticket_is_a_fork(ended: str, is_fork: 
 def test_a_ticket_supersedes_others_once_the_peer_is_heard_vouching(
     word: dict[str, str], tickets: tuple[str, ...]
 ) -> None:
-    assert history.vouched_tickets(calm(peers=heard(**word), tickets=("t0",))) == tickets
+    view = calm(peers=heard(**word), tickets=Tickets(vouched=("t0",)))
+    assert history.vouched_tickets(view).vouched == tickets
+
+
+@pytest.mark.parametrize(
+    ("ended", "at", "is_fork"),
+    [("t1", 40, True), ("t1", 50, True), ("t1", 51, False), ("t1", 0, False), ("t9", 40, False)],
+)
+def test_a_take_below_a_known_revision_is_a_fork(ended: str, at: int, is_fork: bool) -> None:
+    """The holder was reverted to a snapshot with its memory, and no ticket has changed since."""
+    peers = heard(holds="h", ended=ended, recorded_at=at)
+    view = calm(peers=peers, tickets=Tickets(vouched=("t1",), revision=50))
+    assert isinstance(step(view), SaveFork) is is_fork
+
+
+def test_a_revision_counts_only_while_the_ticket_is_valid() -> None:
+    view = calm(tickets=Tickets(vouched=("t1",), revision=50), revision=60)
+    assert history.vouched_tickets(view).revision == 60
+    for changes in (
+        {"peers": silent()},
+        {"peers": heard(holds="h")},
+        {"records": replace(records(), other=Stored(HOLDING_VOTE, 55, NOW))},
+        {"memory": memory().without_ticket()},
+    ):
+        assert history.vouched_tickets(replace(view, **changes)).revision == 50
+
+
+def test_a_holder_tells_the_revision_of_its_take() -> None:
+    new = HOLDER.model_copy(update={"recorded": False})
+    found = step(holding(holder=new))
+    assert isinstance(found, SaveHolder)
+    word = decide_pair(holding(holder=found.holder)).word
+    assert word is not None
+    assert (word.recorded_at, decode(word.encode())) == (8, word)
+
+
+def test_equal_members_do_not_count_until_a_holder_is_heard() -> None:
+    view = calm(
+        memory=memory(armed=False, compared="", ticket="t3"),
+        records=replace(records(), other=Stored(HOLDING_VOTE, 55, NOW)),
+        findings=Findings(histories=Histories.SAME),
+        peers=heard(holds="h"),
+    )
+    assert saved(view).compared
+    assert step(replace(view, peers=silent())) is None
 
 
 def test_two_holders_are_a_fork() -> None:

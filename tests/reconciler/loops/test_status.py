@@ -112,3 +112,15 @@ async def test_a_new_boot_keeps_the_report_of_a_failed_stop_until_its_epoch_ends
     assert not is_written(1, "earlier")
     assert is_written(2, "earlier")
     assert is_written(2, state.boot_id)
+
+
+@pytest.mark.parametrize(("epoch", "repeated"), [(2, True), (0, True), (1, False)])
+def test_a_new_boot_repeats_which_resources_came_up_in_the_present_epoch(epoch, repeated):
+    server = Server()
+    state = server.state
+    stopped = GroupStatus(group="db", server="n1", epoch=0, phase=Phase.OFFLINE)
+    before = stopped.model_copy(update={"epoch": epoch, "proven": {"data": "digest"}})
+    state.cache.group_status["n1", "db"] = before
+    record = Ownership(group="db", owner="n1", epoch=2, boot_id="earlier")
+    state.cache.maps["groups"]["db"] = Mock(record=record)
+    assert ("data" in server.loop._with_earlier_boot(stopped).proven) is repeated

@@ -11,10 +11,12 @@ import pytest
 from reconciler.adapters.linux import bound_mirrors, mirror_checkpoints
 from reconciler.adapters.linux.bound_mirrors import BoundMirrors
 from reconciler.adapters.linux.mirror_engines import LinuxMirrorEngines
+from reconciler.decide.records.mirror_status import MirrorCheckpoints
 from reconciler.loops.mirror_checkpoints import MirrorCheckpointLoop
 from reconciler.mirror.header import Header
 from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import EngineView, MirrorPlan
+from reconciler.ports.store import Put, Transaction
 from tests.reconciler.mirror.bindings_setup import SIZE, built, plan, state_directory
 from tests.reconciler.mirror.seal_setup import device, needs_engines
 from tests.support.loops.act_setup import World
@@ -96,6 +98,21 @@ async def test_the_loser_of_a_fork_loses_its_lineage_once(server: Server, reboot
     assert not await server.has_its_lineage()
     assert (server.folder / "one").read_bytes() == data
     assert mirror_checkpoints.advance(server.binding, {}).count == 1
+    assert not mirror_checkpoints.was_reset(server.binding, {})
+
+
+async def test_a_server_that_a_recovered_store_gave_up_loses_its_lineage_once(
+    server: Server,
+) -> None:
+    server.world = World()
+    state = server.world.agent("n1")
+    record = MirrorCheckpoints(counts={}, given_up="ab12").to_bytes()
+    await state.store.commit(Transaction((), (Put(state.keys.mirror_checkpoints("n1"), record),)))
+    server.boot()
+    assert not await server.has_its_lineage()
+    assert mirror_checkpoints.advance(server.binding, {}).count == 1
+    server.boot()
+    await server.loop.step()
     assert not mirror_checkpoints.was_reset(server.binding, {})
 
 

@@ -6,7 +6,8 @@ from typing import Any, NoReturn
 
 import pytest
 
-from reconciler.decide.pair.view import Histories
+from reconciler.decide.pair.view import Histories, Records
+from reconciler.loops import pair as pair_loop
 from reconciler.loops.pair_fence import PairFence
 from tests.simulation.pairs.setup import PAIR, both_armed, runs_all
 from tests.support.simulator.cluster import SimCluster
@@ -125,6 +126,37 @@ def test_a_fork_that_could_not_be_saved_is_saved_later(monkeypatch: pytest.Monke
     found: set[str] = set()
     play(1, story, 2, PAIR)  # a forked pair does not converge
     assert found == {"n1", "n2"}
+
+
+def test_a_fork_ends_only_when_its_saved_file_is_set_aside(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The peer has recovered the store, which no longer names a spare."""
+    seen: list[bool] = []
+
+    async def different(*_: Any) -> Histories:
+        return Histories.DIFFERENT
+
+    async def story(cluster: SimCluster) -> None:
+        await both_armed(cluster)
+        monkeypatch.setattr(SimSpare, "compare", different)
+        with pytest.MonkeyPatch.context() as full:
+            full.setattr(SimPairFiles, "save_fork", unreadable)
+            cluster.set_power("n2", False)
+            cluster.set_power("n2", True)
+            await asyncio.sleep(20.0)
+            standing = cluster.agents["n2"].state
+            monkeypatch.setattr(pair_loop, "records_of", lambda *_: Records())
+            standing.cache.changes += 1
+            await asyncio.sleep(3.0)
+            seen.append(bool(standing.pair_standing.fork))
+        await asyncio.sleep(3.0)
+        seen.append(bool(standing.pair_standing.fork))
+        pair_of(cluster).sides["n2"].files["fork"] = None  # `cluster join --discard-store`
+        pair_of(cluster).run("n2")["memory"] = None
+        await asyncio.sleep(3.0)
+        seen.append(bool(standing.pair_standing.fork))
+
+    play(1, story, 2, PAIR)  # a forked pair does not converge
+    assert seen == [True, True, False]
 
 
 def test_a_holder_file_that_a_failed_retirement_removed_is_written_again(

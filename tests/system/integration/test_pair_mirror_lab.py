@@ -15,7 +15,7 @@ import pytest
 from tests.support.lab import pair_lab as pair
 from tests.support.lab.lab_under_test import LabUnderTest, clusterctl, eventually, needs_lab
 from tests.support.lab.pair_lab import SERVERS, WAIT_S, Writer
-from tests.support.lab.restore_lab_setup import address, with_etcd_when
+from tests.support.lab.restore_lab_setup import BACKUP, address, with_etcd_when
 from tests.support.mirror.mirror_lab_setup import SPECS, _is_mounted, _mirror_log, _stored
 from tests.support.mirror.operator_lab_setup import is_in, online, row, rows
 from tests.support.mirror.pair import usable
@@ -143,10 +143,15 @@ def _wait_for_store_read(lab: LabUnderTest, server: str) -> None:
     eventually(has_read, "it remembers the fork", WAIT_S)
 
 
-def keep(lab: LabUnderTest, kept: str, give_up: str) -> None:
-    """Do what the messages say, and then move the group to the server that was given up."""
+def keep(lab: LabUnderTest, kept: str, give_up: str, *, knows: bool = True) -> None:
+    """Do what the messages say, and then move the group to the server that was given up.
+
+    Without `knows`, that server lost its power before it had saved the fork.
+    """
     pair.set_bmcs(lab, "ok")
     lab.lab("power", give_up, "off")
+    if not knows:
+        (pair.state_of(lab, give_up) / "pair/fork.json").unlink()
     stop_etcd(lab, kept)
     recover = ["clusterctl", "store", "recover", "--lost", give_up, "--accept-data-loss"]
     recover += ["--yes-i-mean", give_up, "-o", "json"]
@@ -167,28 +172,56 @@ def keep(lab: LabUnderTest, kept: str, give_up: str) -> None:
     before = digest(lab, give_up)
     lab.lab("power", give_up, "on")
     _wait_for_store_read(lab, give_up)
-    assert "the pair has forked" in "".join(lab.run(give_up, "clusterctl", "status")[1:])
+    if knows:
+        assert "the pair has forked" in "".join(lab.run(give_up, "clusterctl", "status")[1:])
     assert not _is_mounted(lab, give_up)
     stop_etcd(lab, give_up)
-    token = lab.output(kept, "clusterctl", "cluster", "token")
-    join = ["clusterctl", "cluster", "join", "-", "--discard-store", "--server", give_up]
-    ready = "test ! -e /var/lib/clusterctl/etcd/member && test -e /etc/clusterctl/etcd.yaml"
-    with_etcd_when(lab, give_up, [*join, *address(lab, give_up)], ready, token)
+    rejoin(lab, give_up, kept)
     status = ("mirror", "status", "data")
     eventually(lambda: "mirror discard" in clusterctl(*status, check=False).stdout, "why", WAIT_S)
     print(clusterctl(*status, check=False).stdout)
     assert digest(lab, give_up) == before
     clusterctl("mirror", "discard", "data", "--server", give_up, "--why", f"{kept} was chosen")
     is_in("in-sync")
-    for name in (give_up, kept):  # a recovered store knows of no drill
+    drill_again(lab, give_up, kept)
+    assert pair.forked(lab) == []
+    assert online(*SERVERS) == give_up
+
+
+def rejoin(lab: LabUnderTest, server: str, through: str) -> None:
+    token = lab.output(through, "clusterctl", "cluster", "token")
+    join = ["clusterctl", "cluster", "join", "-", "--discard-store", "--server", server]
+    ready = "test ! -e /var/lib/clusterctl/etcd/member && test -e /etc/clusterctl/etcd.yaml"
+    with_etcd_when(lab, server, [*join, *address(lab, server)], ready, token)
+
+
+def drill_again(lab: LabUnderTest, *servers: str) -> None:
+    """A new store knows of no drill."""
+    for name in servers:
         clusterctl("wait", "cluster/demo", "--for", "armed", "--timeout", "90s")
         clusterctl("drain", name)
         clusterctl("fence", "drill", name, "--yes-i-mean", name)
         clusterctl("undrain", name)
         is_in("in-sync")
     pair.mend(lab)
-    assert pair.forked(lab) == []
-    assert online(*SERVERS) == give_up
+
+
+def test_a_restored_backup_keeps_the_data_that_is_newer_than_it(lab: LabUnderTest) -> None:
+    lab.output("n1", "clusterctl", "backup", "save", BACKUP)
+    clusterctl("move", "db", "--to", "n2")
+    row(lab, "n2", "after-the-backup")
+    losses = pair.count(lab, "mirror_lineage_lost")
+    for name in SERVERS:
+        stop_etcd(lab, name)
+    restore = ["clusterctl", "backup", "restore", BACKUP]
+    with_etcd_when(lab, "n1", restore, "test -e /var/lib/clusterctl/restore.json")
+    rejoin(lab, "n2", "n1")
+    restored = ("clusterctl", "store", "restored", "--yes-i-mean", "demo")
+    eventually(lambda: lab.run("n1", *restored)[0] == 0, "both have reported", WAIT_S)
+    is_in("in-sync")
+    assert "after-the-backup" in rows(lab, online(*SERVERS))
+    assert pair.count(lab, "mirror_lineage_lost") == losses
+    drill_again(lab, *SERVERS)
 
 
 def test_only_the_holder_serves_after_booting_alone(lab: LabUnderTest) -> None:
@@ -258,5 +291,43 @@ def test_a_holder_is_restored_from_an_old_snapshot(lab: LabUnderTest, tmp_path: 
     assert rows_on_disk(lab, "n1", "newer", "rolled-back") == {"rolled-back"}
     assert rows_on_disk(lab, "n2", "newer", "rolled-back") == {"newer"}
 
-    keep(lab, "n1", give_up="n2")  # no bitmap covers the blocks of the newer row
+    keep(lab, "n1", give_up="n2", knows=False)  # no bitmap covers the blocks of the newer row
     assert rows_on_disk(lab, "n2", "newer", "rolled-back") == {"rolled-back"}
+
+
+def test_a_server_is_reverted_with_its_memory(lab: LabUnderTest, tmp_path: Path) -> None:
+    """It is still armed, and no ticket has changed since. This test leaves the pair forked."""
+    member, snapshot = pair.state_of(lab, "n1") / "etcd/member", tmp_path / "snapshot"
+    tickets = pair.state_of(lab, "n2") / "pair/tickets.json"
+    lab.lab("pause", "n1/etcd")
+    shutil.copytree(member, snapshot)
+    lab.lab("resume", "n1/etcd")
+    pair.mend(lab)
+    before = json.loads(tickets.read_text())
+
+    def has_moved_on() -> bool:
+        clusterctl("pause", "group/db")
+        clusterctl("resume", "group/db")
+        return json.loads(tickets.read_text())["revision"] > before["revision"] + 60
+
+    eventually(has_moved_on, "the store has newer writes", 2 * WAIT_S)
+    assert json.loads(tickets.read_text())["vouched"] == before["vouched"]
+
+    pair.set_bmcs(lab, "dead")
+    lab.lab("power", "n2", "off")
+    stop_etcd(lab, "n1")
+    eventually(lambda: lab.run("n1", "pidof", "etcd")[0] != 0, "its member has ended", WAIT_S)
+    shutil.rmtree(member)
+    shutil.copytree(snapshot, member)
+    lab.output("n1", "rm", "/etc/clusterctl/disabled/etcd")
+    lab.lab("kill", "n1/agent")  # it would remember the newer writes
+    confirm = ("clusterctl", "fence", "confirm", "n2", "--yes-i-mean", "n2")
+    eventually(lambda: lab.run("n1", *confirm) and pair.holders(lab), "n1 takes the vote", WAIT_S)
+    holder = pair.state_of(lab, "n1") / "pair/holder.json"
+    eventually(lambda: json.loads(holder.read_text()).get("recorded"), "it has a quorum", WAIT_S)
+
+    data = digest(lab, "n2")
+    lab.lab("power", "n2", "on")
+    wait_until_stopped(lab)
+    assert "older state" in (pair.state_of(lab, "n2") / "pair/fork.json").read_text()
+    assert digest(lab, "n2") == data
