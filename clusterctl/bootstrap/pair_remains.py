@@ -1,20 +1,24 @@
 """Reads and sets aside the files that a pair keeps on this server, when its store is replaced."""
 
+import json
 import os
 import secrets
 from collections.abc import Collection, Mapping
-from contextlib import suppress
 from datetime import UTC, datetime
 
-from clusterctl.host.layout import BootstrapError, Layout
+from pydantic import TypeAdapter
+
+from clusterctl.host.layout import BootstrapError, Layout, write_file
 from reconciler.adapters.linux.mirror_checkpoints import end_all_lineages
 from reconciler.adapters.linux.pair_files import LinuxPairFiles
 from reconciler.adapters.linux.spare_process import SpareProcess
 from reconciler.decide.keys import Keys
-from reconciler.decide.records.mirror_status import MirrorCheckpoints
 from reconciler.decide.records.pair import Spare
 from reconciler.files import sync_directory
 from reconciler.spare import SparePaths
+
+GIVEN_UP = "given-up.json"
+_MARKS = TypeAdapter(dict[str, str])
 
 
 def spare_paths(layout: Layout) -> SparePaths:
@@ -47,28 +51,44 @@ def give_up_mirrors(layout: Layout) -> None:
         raise BootstrapError(f"the mirrors of the fork cannot be given up: {error}") from error
 
 
-def forked_peer(layout: Layout) -> str:
-    """Return the server whose history differs from this one's, or "" if no fork is known."""
+def note_given_up(
+    layout: Layout, keys: Keys, values: Mapping[str, bytes], lost: Collection[str]
+) -> None:
+    """Mark the peer whose mirrors must lose their lineage, before a store is built from `values`.
+
+    That is a pair's lost server, or the other side of a fork. It may have been powered off before
+    it could learn of a fork, so its own files cannot decide this. Raises `BootstrapError`.
+    """
+    servers = set(lost) if _is_pair(keys, values) else set()
     try:
-        fork = files(layout).fork()
+        if (fork := files(layout).fork()) is not None:  # a damaged file names no peer
+            servers |= {fork.peer} - {""}
     except OSError as error:
         raise BootstrapError(f"the files of the former pair cannot be read: {error}") from error
-    return fork.peer if fork else ""
+    if servers:
+        marks = given_up(layout) | {name: secrets.token_hex(8) for name in servers}
+        write_file(layout.state / GIVEN_UP, json.dumps(marks))
 
 
-def given_up(keys: Keys, values: Mapping[str, bytes], servers: Collection[str]) -> dict[str, bytes]:
-    """Return the records that end the mirror lineages of `servers`, if `values` are a pair's.
-
-    Such a server may have been powered off before it could learn of a fork, so its own files cannot
-    decide this.
-    """
-    if sum(key.startswith(keys.token("server-")) for key in values) > 2:
+def given_up(layout: Layout) -> dict[str, str]:
+    """Return the marks by server. Each restore repeats them, as the peer may still be off."""
+    path = layout.state / GIVEN_UP
+    try:
+        return _MARKS.validate_json(path.read_bytes())
+    except FileNotFoundError:
         return {}
-    with suppress(ValueError):  # an unreadable record may be that of a pair
-        if keys.spare not in values or not Spare.from_bytes(values[keys.spare]).wanted:
-            return {}
-    record = MirrorCheckpoints(counts={}, given_up=secrets.token_hex(4))
-    return {keys.mirror_checkpoints(name): record.to_bytes() for name in servers}
+    except (OSError, ValueError) as error:
+        text = f"{path} cannot be read; if the other server has joined since a fork, remove it"
+        raise BootstrapError(text) from error
+
+
+def _is_pair(keys: Keys, values: Mapping[str, bytes]) -> bool:
+    if keys.spare not in values or sum(k.startswith(keys.token("server-")) for k in values) > 2:
+        return False
+    try:
+        return Spare.from_bytes(values[keys.spare]).wanted
+    except ValueError:
+        return True
 
 
 async def set_aside(layout: Layout) -> None:

@@ -36,6 +36,7 @@ from reconciler.config import load_config
 from reconciler.config_sync.encryption import files_keys, id_of, key_id_in, read_files_keys
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import StoreLife
+from reconciler.decide.records.pair import GivenUp
 from reconciler.ports.store import Delete, Denied, Put, Store, StoreError, Transaction
 
 BATCH_KEYS = 100
@@ -75,16 +76,11 @@ class Plan:
 
 
 def is_under_way(layout: Layout, backup: Backup) -> bool:
-    found = _marked(layout)
-    return bool(found) and found.get("backup") == _digest(backup)
-
-
-def _marked(layout: Layout) -> dict[str, str]:
     try:
         found = json.loads((layout.state / MARKER).read_text())
     except (OSError, ValueError):
-        return {}
-    return found if isinstance(found, dict) else {}
+        return False
+    return isinstance(found, dict) and found.get("backup") == _digest(backup)
 
 
 def abandon(layout: Layout) -> None:
@@ -283,13 +279,12 @@ def make_room(todo: Plan) -> None:
     layout = todo.layout
     require_free((*todo.identity.addresses, etcd_member.LOOPBACK), todo.facts.ports)
     authority = certificates.stored_authority(layout)
+    pair_remains.note_given_up(layout, todo.keys, todo.backup.values, todo.lost)
     # Do this first: with the old configuration, etcd would start an empty store with the old
     # store's identity.
     if layout.etcd_config.exists():
         layout.etcd_config.replace(_former_config(layout))
-    # The fork file is moved aside next, but a repeated restore still needs to know of the fork.
-    peer = pair_remains.forked_peer(layout) or _marked(layout).get("forked_peer", "")
-    write_file(todo.marker, json.dumps({"backup": todo.digest, "forked_peer": peer}) + "\n")
+    write_file(todo.marker, json.dumps({"backup": todo.digest}) + "\n")
     if (layout.etcd_data / "member").exists():
         stamp = datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
         layout.etcd_data.rename(layout.state / f"etcd.before-restore-{stamp}")
@@ -312,7 +307,10 @@ async def fill(todo: Plan, wait_s: float) -> int:
     await first_server.secure_first_server(todo.layout, todo.facts, todo.identity, wait_s)
     store = open_store(todo.layout, todo.facts.cluster, (todo.endpoint,), patient=True)
     try:
-        await _give_up_mirrors(store, todo)  # before the other agents can read the store
+        # The marks must be there before the other agents can read the store.
+        for name, mark in pair_remains.given_up(todo.layout).items():
+            put = Put(todo.keys.given_up(name), GivenUp(mark=mark).to_bytes())
+            await store.commit(Transaction((), (put,)))
         await _admit_agents(todo)
         count = await _put_all(store, todo)
     finally:
@@ -322,12 +320,6 @@ async def fill(todo: Plan, wait_s: float) -> int:
     )
     todo.marker.unlink(missing_ok=True)
     return count
-
-
-async def _give_up_mirrors(store: Store, todo: Plan) -> None:
-    servers = {*todo.lost, _marked(todo.layout).get("forked_peer", "")} - {""}
-    for key, value in pair_remains.given_up(todo.keys, todo.backup.values, servers).items():
-        await store.commit(Transaction((), (Put(key, value),)))
 
 
 async def _admit_agents(todo: Plan) -> None:

@@ -84,6 +84,9 @@ class Keys:
     def vote(self, server: str) -> str:
         return f"{self.root}run/pair/{server}"
 
+    def given_up(self, server: str) -> str:
+        return f"{self.root}run/given-up/{server}"
+
     def hold(self, server: str) -> str:
         return f"{self.root}run/holds/{server}"
 

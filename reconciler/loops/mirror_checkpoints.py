@@ -6,6 +6,7 @@
 from contextlib import suppress
 
 from reconciler.decide.records.mirror_status import MirrorCheckpoints
+from reconciler.decide.records.pair import GivenUp
 from reconciler.loops.owned_records import TIMEOUT_S, NotRead, read_record
 from reconciler.loops.state import AgentState
 from reconciler.ports.host import HostError
@@ -46,8 +47,9 @@ class MirrorCheckpointLoop:
         if self._revision is None or session != self._session:
             self._revision = None
             revision, record = await read_record(state, key, MirrorCheckpoints)
-            if record is not None and record.given_up:  # before any engine may start
-                await self._mirrors.end_lineages(record.given_up)
+            _, given_up = await read_record(state, state.keys.given_up(state.me), GivenUp)
+            if given_up is not None:  # before any engine may start
+                await self._mirrors.end_lineages(given_up.mark)
             self._revision, self._session = revision, session
             self._counts = dict(record.counts) if record else {}
             self._mirrors.use_checkpoints(self._counts)

@@ -204,8 +204,8 @@ class DiskBindings(Protocol):
         """
         ...
 
-    async def end_lineages(self, occasion: str) -> None:
-        """Make every mirrored disk count as reverted, once for each `occasion`.
+    async def end_lineages(self, mark: str) -> None:
+        """Make every mirrored disk count as reverted, once for each `mark`.
 
         Raises `HostError`.
         """

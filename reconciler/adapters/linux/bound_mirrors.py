@@ -86,9 +86,8 @@ class BoundMirrors(LinuxMirrorEngines):
         self._published = published
         self._has_published.set()
 
-    async def end_lineages(self, occasion: str) -> None:
-        end = partial(checkpoints.end_all_lineages, prefix=occasion)
-        await self._io("metadata", end, bindings.state_file(""))
+    async def end_lineages(self, mark: str) -> None:
+        await self._io("metadata", checkpoints.end_lineages_once, mark)
 
     async def advance_checkpoints(self) -> Mapping[str, int]:
         counts = {}

@@ -24,6 +24,7 @@ from reconciler.files import replace_file
 
 _SECTORS_WRITTEN = 6
 _PREFIX_FILE = "checkpoint-prefix"
+_MARKS_FILE = "given-up-marks"
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,14 +55,23 @@ def was_reset(binding: Binding, published: Mapping[str, int]) -> bool:
     return found.count < published.get(found.id, 0) or not found.id.startswith(_id_prefix())
 
 
-def end_all_lineages(directory: Path, prefix: str = "") -> None:
+def end_all_lineages(directory: Path) -> None:
     """Make every mirrored disk of this server count as reset. Its data stays as it is.
 
-    `directory` is the state directory of the mirrors. A second call with the same `prefix` changes
-    nothing.
+    `directory` is the state directory of the mirrors.
     """
     directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-    replace_file(directory / _PREFIX_FILE, prefix or secrets.token_hex(4), durable=True)
+    replace_file(directory / _PREFIX_FILE, secrets.token_hex(4), durable=True)
+
+
+def end_lineages_once(mark: str) -> None:
+    """Call `end_all_lineages`, unless that was already done for this mark."""
+    path, known = bindings.state_file(_MARKS_FILE), []
+    with suppress(FileNotFoundError):
+        known = path.read_text().split()
+    if mark not in known:
+        end_all_lineages(path.parent)
+        replace_file(path, "\n".join((*known, mark)), durable=True)
 
 
 def _id_prefix() -> str:

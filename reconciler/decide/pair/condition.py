@@ -21,6 +21,13 @@ def condition(view: View, memory: Memory) -> tuple[Condition, Advice]:
             command = "systemctl status clusterctl-etcd clusterctl-spare"
             return Condition.NO_QUORUM, Advice(text, command)
         return Condition.HOLDING, Advice(f"{me} has the spare vote until {peer} is back", "")
+    if history.awaits_holder(view) and view.findings.peer is Member.ANSWERS:
+        text = (
+            f"{me} waits for heartbeats from {peer}, which has the spare vote; check the heartbeat "
+            "networks between the servers"
+        )
+        is_late = view.now - view.heard_since > view.timing.dead_man
+        return Condition.NOT_CURRENT, Advice(text, "clusterctl doctor" if is_late else "")
     if not view.hears_peer and not view.has_store:
         return _without_peer(view, memory)
     if memory.yielded:

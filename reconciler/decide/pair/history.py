@@ -41,11 +41,17 @@ def is_unchecked(view: View) -> bool:
     return view.hears_peer and view.findings.compared_at < view.heard_since
 
 
+def awaits_holder(view: View) -> bool:
+    """Return whether the peer is a holder that is not heard. Only its heartbeats show a revert."""
+    is_holder = view.other is not None and bool(view.other.record.holds)
+    return is_holder and view.word is None and not is_compared(view)
+
+
 def note_comparison(view: View, memory: Memory) -> Step | None:
     if is_compared(view) or view.findings.histories is not Histories.SAME:
         return None
-    if view.word is None and view.other is not None and view.other.record.holds:
-        return None  # only its heartbeats show whether a holder was reverted
+    if awaits_holder(view):
+        return None
     return SaveMemory(memory.model_copy(update={"compared": _occasion(view)}))
 
 

@@ -136,9 +136,6 @@ class MirrorCheckpoints(Record):
     """The highest metadata counter of each mirror on a server (status/<server>/checkpoints).
 
     If the counter on the server's disk is lower, the server was reverted to a snapshot.
-    `given_up` is a random value that is set when a pair's store is rebuilt without this server. The
-    server's mirrors then count as reverted, once for each value.
     """
 
     counts: dict[str, int]
-    given_up: str = ""

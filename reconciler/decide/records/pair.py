@@ -54,3 +54,12 @@ class Vote(Record):
     spare_problem: str = ""
     unchecked: bool = False
     fork: str = ""
+
+
+class GivenUp(Record):
+    """Says that a pair's store was rebuilt without this server (run/given-up/<server>).
+
+    The server's mirrors then count as reverted to a snapshot, once for each random `mark`.
+    """
+
+    mark: str

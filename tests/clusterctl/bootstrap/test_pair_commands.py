@@ -141,12 +141,21 @@ async def test_only_the_loser_of_a_fork_gives_up_its_mirrors(layout: Layout) -> 
     ("servers", "wanted", "is_given_up"), [(2, True, True), (3, True, False), (2, False, False)]
 )
 def test_only_a_pair_gives_up_the_mirrors_of_a_lost_server(
-    servers: int, wanted: bool, is_given_up: bool
+    layout: Layout, servers: int, wanted: bool, is_given_up: bool
 ) -> None:
     values = {KEYS.token(f"server-n{n + 1}"): b"" for n in range(servers)}
     values[KEYS.spare] = Spare(wanted=wanted).to_bytes()
-    found = pair_remains.given_up(KEYS, values, ["n2"])
-    assert list(found) == [KEYS.mirror_checkpoints("n2")] * is_given_up
+    pair_remains.note_given_up(layout, KEYS, values, ["n2"])
+    assert list(pair_remains.given_up(layout)) == ["n2"] * is_given_up
+
+
+async def test_the_mark_of_a_fork_outlasts_later_restores(layout: Layout) -> None:
+    await pair_remains.files(layout).save_fork(Fork(member="a1", peer="n2", evidence="e"))
+    pair_remains.note_given_up(layout, KEYS, {}, ())
+    marks = pair_remains.given_up(layout)
+    await pair_remains.set_aside(layout)
+    pair_remains.note_given_up(layout, KEYS, {}, ())
+    assert (list(marks), pair_remains.given_up(layout)) == (["n2"], marks)
 
 
 async def test_a_forked_server_joins_only_by_discarding_its_store(layout: Layout) -> None:

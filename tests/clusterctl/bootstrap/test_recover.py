@@ -142,7 +142,7 @@ def test_an_interruption_never_leaves_the_old_identity_on_an_empty_folder(
     urls = {"listen-peer-urls": "https://10.0.0.1:2380", "listen-client-urls": ""}
     layout.etcd_config.write_text(json.dumps(urls))
     facts = Facts(cluster="demo", networks={}, etcd_heartbeat_ms=100, etcd_election_ms=1000)
-    backup: Any = SimpleNamespace(manifest=facts)
+    backup: Any = SimpleNamespace(values={}, manifest=facts)
     identity = restoring.Identity("n1", ("10.0.0.1",))
     todo = restoring.Plan(
         layout, backup, restoring._digest(backup), facts, identity, restoring.Revival()

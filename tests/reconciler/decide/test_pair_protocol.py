@@ -248,7 +248,10 @@ def test_equal_members_do_not_count_until_a_holder_is_heard() -> None:
         peers=heard(holds="h"),
     )
     assert saved(view).compared
-    assert step(replace(view, peers=silent())) is None
+    unheard = replace(view, peers=silent())
+    assert step(unheard) is None
+    advice = condition(unheard, memory(armed=False, compared=""))[1]
+    assert ("heartbeat networks" in advice.text, advice.next_command) == (True, "clusterctl doctor")
 
 
 def test_two_holders_are_a_fork() -> None:

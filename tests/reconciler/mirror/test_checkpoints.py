@@ -11,7 +11,7 @@ import pytest
 from reconciler.adapters.linux import bound_mirrors, mirror_checkpoints
 from reconciler.adapters.linux.bound_mirrors import BoundMirrors
 from reconciler.adapters.linux.mirror_engines import LinuxMirrorEngines
-from reconciler.decide.records.mirror_status import MirrorCheckpoints
+from reconciler.decide.records.pair import GivenUp
 from reconciler.loops.mirror_checkpoints import MirrorCheckpointLoop
 from reconciler.mirror.header import Header
 from reconciler.ports.host import HostError
@@ -106,8 +106,8 @@ async def test_a_server_that_a_recovered_store_gave_up_loses_its_lineage_once(
 ) -> None:
     server.world = World()
     state = server.world.agent("n1")
-    record = MirrorCheckpoints(counts={}, given_up="ab12").to_bytes()
-    await state.store.commit(Transaction((), (Put(state.keys.mirror_checkpoints("n1"), record),)))
+    record = GivenUp(mark="ab12").to_bytes()
+    await state.store.commit(Transaction((), (Put(state.keys.given_up("n1"), record),)))
     server.boot()
     assert not await server.has_its_lineage()
     assert mirror_checkpoints.advance(server.binding, {}).count == 1
