@@ -132,15 +132,15 @@ def stop_etcd(lab: LabUnderTest, server: str) -> None:
     lab.lab("kill", f"{server}/etcd")
 
 
-def _wait_for_store_read(lab: LabUnderTest, server: str) -> None:
+def _wait_for_store_read(lab: LabUnderTest, server: str, verdict: str) -> None:
     """Wait until the agent of this boot has judged a store: its own, or the recovered one."""
 
     def has_read() -> bool:
         log = lab.run(server, "cat", "/var/log/clusterctl/agent.log")[1]
         boot = lab.run(server, "cat", "/run/clusterctl/boot-id")[1].strip()
-        return bool(boot) and "store_doubted" in log.partition(boot)[2]
+        return bool(boot) and verdict in log.partition(boot)[2]
 
-    eventually(has_read, "it remembers the fork", WAIT_S)
+    eventually(has_read, f"it reports {verdict}", WAIT_S)
 
 
 def keep(lab: LabUnderTest, kept: str, give_up: str, *, knows: bool = True) -> None:
@@ -171,7 +171,8 @@ def keep(lab: LabUnderTest, kept: str, give_up: str, *, knows: bool = True) -> N
 
     before = digest(lab, give_up)
     lab.lab("power", give_up, "on")
-    _wait_for_store_read(lab, give_up)
+    _wait_for_store_read(lab, give_up, "store_doubted" if knows else "store_accepted")
+    time.sleep(RECONNECT_S)
     if knows:
         assert "the pair has forked" in "".join(lab.run(give_up, "clusterctl", "status")[1:])
     assert not _is_mounted(lab, give_up)
