@@ -68,6 +68,8 @@ class BoundDriver:
             raise ResourceError(str(error), output=error.output) from error
         except TimeoutError:
             raise ResourceError(f"the pre-start checks took longer than {limit:g} s") from None
+        except OSError as error:  # any call of a type can run out of descriptors or memory
+            raise ResourceError(f"the pre-start checks failed: {error}") from error
         self._prepared_at = self.place.clock.now()
 
     async def _end_preparation(self) -> None:
@@ -98,6 +100,8 @@ class BoundDriver:
             ended = await self._given_up(permit)
             text = f"start took longer than {limit:g} s (startTimeout){ended}"
             raise ResourceError(text) from None
+        except OSError as error:
+            raise ResourceError(f"the start failed: {error}") from error
         await self._begin_upkeep(permit)
 
     async def refresh(self, permit: Permit) -> bool:

@@ -106,5 +106,5 @@ class Preparation:
 async def _prepare(driver: Driver) -> None:
     try:
         await driver.prepare()
-    except ResourceError:
+    except (ResourceError, OSError):
         return  # the old owner may still use it; the activation checks again, and reports errors

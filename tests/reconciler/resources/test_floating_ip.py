@@ -1,6 +1,8 @@
 """On which interface a floating address goes when the server's own addresses are missing."""
 
+import errno
 from contextlib import nullcontext
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -66,3 +68,13 @@ async def test_only_a_link_that_is_down_is_waited_for(
         await driver.activate(permit())
     assert bool(network.wire.announcements) != has_carrier
     await driver.close()
+
+
+async def test_running_out_of_descriptors_fails_the_start_and_not_the_agent() -> None:
+    host = MemoryHost(Wire())
+    host.network.probe = AsyncMock(side_effect=OSError(errno.EMFILE, "Too many open files"))
+    driver = driver_of(IP, host)
+    with pytest.raises(ResourceError, match="Too many open files"):
+        await driver.prepare()
+    with pytest.raises(ResourceError, match="Too many open files"):
+        await driver.activate(permit())
