@@ -71,6 +71,7 @@ class GroupRunner:
         self._migrating, self._migrated_to = False, ""
         self._is_outdated = False
         self._has_started = bool(adopted)  # any resource, in this boot
+        self._is_unused = adopted is None  # a damaged list of started resources is empty
         self._asked: tuple[str | None, str] | None = None
         self._settled, self._settled_at = False, state.clock.now()
         self._freeze = GroupFreeze(group, state)
@@ -290,6 +291,7 @@ class GroupRunner:
         If this stop fails, the failure is reported for the new epoch, because the old epoch's
         status is no longer evaluated.
         """
+        self._is_unused = False
         if self.slots:
             try:
                 await self._deactivate(list(self.slots), want.epoch)
@@ -670,6 +672,7 @@ class GroupRunner:
             self.stuck,
             self._failed_spec if self.failure else "",
             stuck_untried=bool(self.stuck) and self._stuck_untried,
+            unused=self._is_unused,
             lacks_type=bool(self.stuck and self._here.unmanageable()),
             left=self._left,
             fails_everywhere=bool(self.failure) and self._fails_everywhere,

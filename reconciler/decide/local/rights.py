@@ -187,6 +187,8 @@ def _reset_for(snapshot: Snapshot, group: str, local: LocalGroup) -> tuple[Reset
 
     Return an empty tuple if a reset would not help or `why_no_reset` forbids it.
     """
+    if local.unused:
+        return ()  # it was seen stopped or never ran in this boot; the agent only checks again
     if _left_by_another_boot(snapshot, group) or why_no_reset(snapshot, group, local):
         return ()
     reason = f"group {group} cannot be stopped: {local.stuck}"

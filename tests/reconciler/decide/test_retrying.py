@@ -266,6 +266,12 @@ def test_what_never_ran_costs_no_server() -> None:
     assert not resets(stuck(stuck_untried=True))
 
 
+def test_a_group_that_this_agent_never_ran_costs_no_server_even_without_a_session() -> None:
+    """A restarted agent checks a released group again, and may be unable to observe it."""
+    assert resets(stuck(stuck_untried=True).no_session("n2"))
+    assert not resets(stuck(stuck_untried=True, unused=True).no_session("n2"))
+
+
 def test_the_last_servers_that_make_a_majority_stay() -> None:
     assert not resets(stuck().no_session("n3").silence("n3"))
 
