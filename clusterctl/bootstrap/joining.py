@@ -91,6 +91,7 @@ async def join(
         restoring.set_aside(layout)
         pair_remains.give_up_mirrors(layout)
         await pair_remains.set_aside(layout)
+        (layout.state / pair_remains.GIVEN_UP).unlink(missing_ok=True)  # they concern its own store
     etcd_member.require_free_ports(layout, addresses, ports)
     keys = {name: certificates.stored_key(layout, name) for name in names}
     answer = await _enrol(

@@ -269,7 +269,7 @@ class LocalGroup:
     migrated_to: str = ""
     paused: bool = False  # its runner only watches
     lacks_type: bool = False
-    unused: bool = False  # this agent has neither adopted the group nor been told to run it
+    unused: bool = False  # this agent has not adopted it, been told to run it, or seen it run
 
 
 @dataclass(frozen=True, slots=True)

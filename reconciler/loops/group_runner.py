@@ -223,7 +223,7 @@ class GroupRunner:
         return may_activate(snapshot, self.group, epoch)
 
     async def _run_at(self, want: LocalWant) -> None:
-        has_waited = False
+        has_waited = self._is_unused = False
         while self._want is not None and self._want.want is Want.RUN:
             try:
                 if self._epoch != want.epoch:
@@ -291,7 +291,6 @@ class GroupRunner:
         If this stop fails, the failure is reported for the new epoch, because the old epoch's
         status is no longer evaluated.
         """
-        self._is_unused = False
         if self.slots:
             try:
                 await self._deactivate(list(self.slots), want.epoch)
@@ -651,6 +650,10 @@ class GroupRunner:
 
     # -- reporting ---------------------------------------------------------------------------
 
+    def _shows_life(self) -> bool:
+        quiet = (ResourceState.INACTIVE, ResourceState.UNKNOWN)
+        return any(slot.state not in quiet for slot in self.slots.values())
+
     def _specified(self) -> Mapping[str, Resource]:
         return self._state.specs.resources_of(self.group) if self._state.specs else {}
 
@@ -672,7 +675,7 @@ class GroupRunner:
             self.stuck,
             self._failed_spec if self.failure else "",
             stuck_untried=bool(self.stuck) and self._stuck_untried,
-            unused=self._is_unused,
+            unused=self._is_unused and not self._shows_life(),
             lacks_type=bool(self.stuck and self._here.unmanageable()),
             left=self._left,
             fails_everywhere=bool(self.failure) and self._fails_everywhere,

@@ -170,7 +170,10 @@ def plan_local(snapshot: Snapshot, keys: Keys) -> LocalPlan:
     effects.extend(stretched)
     if snapshot.peers.condemned:
         effects.append(ResetSelf("this server was fenced by a poison pill"))
-    running = any(g.phase is not Phase.OFFLINE for g in snapshot.local_groups.values())
+    running = any(
+        g.phase is not Phase.OFFLINE and not (g.stuck and g.unused)
+        for g in snapshot.local_groups.values()
+    )
     if proven_off(snapshot, snapshot.me, snapshot.boot_id) and not running:
         # Only a new boot can come back: the others rightly believe that this one is over.
         effects.append(ResetSelf("this server has been fenced"))
@@ -187,12 +190,20 @@ def _reset_for(snapshot: Snapshot, group: str, local: LocalGroup) -> tuple[Reset
 
     Return an empty tuple if a reset would not help or `why_no_reset` forbids it.
     """
-    if local.unused:
-        return ()  # it was seen stopped or never ran in this boot; the agent only checks again
+    if _is_only_rechecked(snapshot, local):
+        return ()
     if _left_by_another_boot(snapshot, group) or why_no_reset(snapshot, group, local):
         return ()
     reason = f"group {group} cannot be stopped: {local.stuck}"
     return (ResetSelf(reason, tell_first=_is_owner(snapshot, group)),)
+
+
+def _is_only_rechecked(snapshot: Snapshot, local: LocalGroup) -> bool:
+    """Return whether the group had stopped before this agent started, which only checks again."""
+    stored, release = snapshot.ownerships.get(local.group), snapshot.releases.get(local.group)
+    if stored is None or stored.record.owner != snapshot.me:
+        return local.unused
+    return local.unused and release is not None and release.record.epoch >= stored.record.epoch
 
 
 def why_no_reset(snapshot: Snapshot, group: str, local: LocalGroup) -> str:

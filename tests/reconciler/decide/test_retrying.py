@@ -10,6 +10,7 @@ from reconciler.decide.records import (
     GroupStatus,
     OperationKind,
     Phase,
+    Release,
     Retry,
     Verdict,
     Wanted,
@@ -268,8 +269,13 @@ def test_what_never_ran_costs_no_server() -> None:
 
 def test_a_group_that_this_agent_never_ran_costs_no_server_even_without_a_session() -> None:
     """A restarted agent checks a released group again, and may be unable to observe it."""
-    assert resets(stuck(stuck_untried=True).no_session("n2"))
-    assert not resets(stuck(stuck_untried=True, unused=True).no_session("n2"))
+    for unused in (False, True):
+        scene = stuck(stuck_untried=True, unused=unused).no_session("n2")
+        assert resets(scene), "it is not released, so its list of resources may be lost"
+        release = Release(group="web", epoch=5, server="n2", boot_id="any")
+        assert bool(resets(scene.put("releases", "web", release))) is not unused
+        assert bool(resets(scene.own("n1", epoch=6))) is not unused
+        assert resets(scene.fenced("n2"))
 
 
 def test_the_last_servers_that_make_a_majority_stay() -> None:

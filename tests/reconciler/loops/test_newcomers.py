@@ -204,6 +204,19 @@ async def test_what_never_ran_is_known_when_it_cannot_be_stopped() -> None:
         await until(lambda: runner.phase is Phase.OFFLINE)  # the stop is tried again
 
 
+async def test_a_group_that_starts_after_a_stop_at_the_same_epoch_counts_as_used() -> None:
+    group = Group("site")
+    async with running(group) as runner:
+        runner.want(replace(FIRST, want=Want.STOP))
+        await until(lambda: runner.stop_ms is not None)
+        assert group.state.local_groups["web"].unused
+        runner.want(FIRST)
+        await until(lambda: runner.phase is Phase.ONLINE)
+        runner.want(replace(FIRST, want=Want.STOP))
+        await until(lambda: runner.phase is Phase.OFFLINE)
+        assert not group.state.local_groups["web"].unused
+
+
 async def test_what_ran_before_is_not_harmless_when_it_cannot_be_stopped() -> None:
     group = Group("site")
     async with running(group) as runner:
