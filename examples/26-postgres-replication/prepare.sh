@@ -52,6 +52,10 @@ esac
 # A replica ignores connect_timeout, and would ask a dead server at ever longer intervals.
 primary="host=$address port=$PGPORT tcp_user_timeout=2000 application_name=$(hostname)"
 echo "primary_conninfo = '$primary'" >"$new/postgresql.auto.conf"
+if [ -e "$data" ] && pg_ctl --pgdata="$data" status >/dev/null 2>&1; then
+  echo "PostgreSQL has started on this server; next: clusterctl drain $(hostname)" >&2
+  exit 1
+fi
 [ ! -e "$data" ] || mv -T "$data" "$data.$(date +%Y%m%d-%H%M%S)"
 mv -T "$new" "$data"
 [ "$1" != first ] || pg_ctl --pgdata="$data" --log="$data.log" start

@@ -22,7 +22,7 @@ class Divergence:
 
     async def note_promotion(self, snapshot: Snapshot) -> None:
         """Note a promotion by hand. Without another primary it is the operator's choice of data."""
-        self._is_rival = instances.follows_a_primary(snapshot, self._group)
+        self._is_rival = instances.may_rival_a_primary(snapshot, self._group)
         self._unwritten = [self._mark("true" if self._is_rival else None)]
         await self._write(snapshot)
 

@@ -154,7 +154,7 @@ class Instance:
             if is_single:
                 self.set_role(InstanceRole.PRIMARY)
             else:  # `galera` also reports a success when it finds no cluster to join
-                self.set_role(await self.driver.check_role(permit, periodic=True))
+                self.set_role(await self._definite_role(permit))
         self._checked_at = float("-inf")
         if not is_single and self.role is not InstanceRole.PRIMARY:
             return
@@ -162,6 +162,12 @@ class Instance:
         self._state.events.emit(
             "instance_promoted", group=self.group, resource=self.name, duration_ms=took
         )
+
+    async def _definite_role(self, permit: Permit) -> InstanceRole:
+        while (role := await self.driver.check_role(permit, periodic=True)) is InstanceRole.UNKNOWN:
+            permit.check()
+            await self._state.clock.sleep(TICK_S)
+        return role
 
     async def _list_processes(self) -> None:
         """Put the promotion's own supervisor on the kill list: some agents start a daemon in it."""
@@ -264,9 +270,9 @@ class Instance:
             if (pause := pause_revision(snapshot, self.group)) != self.checked_pause:
                 # `resume` rewrites the pause and waits for this. Otherwise the owner could promote
                 # its instance beside one that was promoted by hand since the last monitor.
-                await self.check(permit)
-                self.checked_pause = pause
-                self._state.wake()
+                if await self.check(permit) is not InstanceRole.UNKNOWN:
+                    self.checked_pause = pause
+                    self._state.wake()
             elif snapshot.now - self._checked_at >= (every_s if is_led else ELECTION_MONITOR_S):
                 await self.check(permit)
             elif not self.needs_restart and pause_of_group(snapshot, self.group) is None:
@@ -321,8 +327,12 @@ class Instance:
             now = state.snapshot()
             if now is None or _has_primary(now, self.group) or pause_of_group(now, self.group):
                 return
-            if why_unpromotable(now, self.group, me) is None:
-                await self.promote(permit)
+            try:
+                if why_unpromotable(now, self.group, me) is None:
+                    await self.promote(permit)
+            except ResourceError:
+                await self.stop(self.epoch, restarts=True)  # it may have founded a cluster
+                raise
             # The next one's agent looks for this primary in the status reports.
             while self.role is InstanceRole.PRIMARY and permit.is_valid():
                 if (now := state.snapshot()) is None or _has_primary(now, self.group):

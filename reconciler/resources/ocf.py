@@ -775,6 +775,12 @@ class Ocf(PromotableType):
         await _ocf_actions.kill_all(place, epoch)
         left = await place.host.processes.remaining(place.name, footprint)
         await end_processes(place, left, 0.0, SIGKILL)
+        # A database that was started by hand may not be tracked, as after a step of the clock.
+        settings = await self._settings(place)
+        folder = (settings.get("datadir") or settings.get("pgdata") or "").rstrip("/")
+        pid = (await _read(place, f"{folder}/postmaster.pid")).partition("\n")[0] if folder else ""
+        if pid.isdecimal() and folder in await _read(place, f"/proc/{pid}/cmdline"):
+            raise ResourceError(f"{reason}; its process {pid} is still running")
         place.events.emit("resource_killed", group=place.group, resource=place.name, reason=reason)
 
 

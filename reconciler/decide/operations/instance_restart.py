@@ -55,8 +55,8 @@ def _begin(snapshot: Snapshot, keys: Keys, stored: Stored[Operation], group: str
     servers = list(instances.in_service(snapshot, group))
     problems = (
         f"on {server}, {why.removesuffix(' there')}"
-        for server in servers
-        if (why := instances.why_unhealthy(snapshot, group, server))
+        for server in snapshot.specs.servers_of(group)
+        if (why := _why_unfit(snapshot, group, server, servers))
     )
     if problem := next(problems, "" if servers else "none of its servers is available"):
         text = f"the instances restart one at a time only while all are healthy: {problem}"
@@ -64,6 +64,16 @@ def _begin(snapshot: Snapshot, keys: Keys, stored: Stored[Operation], group: str
     epochs = {server: _epoch(snapshot, group, server) for server in servers}
     begun = stored.record.model_copy(update={"epochs": epochs, "waits_since_wall": snapshot.wall})
     return running(keys, Stored(begun, stored.mod_revision, stored.seen_at))
+
+
+def _why_unfit(snapshot: Snapshot, group: str, server: str, serving: list[str]) -> str | None:
+    """Explain why the others must not restart. Commits may depend on the one good replica."""
+    if not instances.has_one_primary(snapshot, group):
+        return instances.why_unhealthy(snapshot, group, server) if server in serving else None
+    if server not in serving:
+        return None if instances.why_unwanted(snapshot, group, server) else "the server is down"
+    why = instances.why_unhealthy(snapshot, group, server)
+    return why or instances.why_not_caught_up(snapshot, group, server)
 
 
 def _epoch(snapshot: Snapshot, group: str, server: str) -> int:

@@ -117,6 +117,18 @@ def follows_a_primary(snapshot: Snapshot, group: str) -> bool:
     return stored.record.owner in primaries(snapshot, group)
 
 
+def may_rival_a_primary(snapshot: Snapshot, group: str) -> bool:
+    """Return whether another server may be the primary. A cut-off owner reports nothing."""
+    if follows_a_primary(snapshot, group):
+        return True
+    stored = snapshot.ownerships.get(group)
+    if stored is None or (owner := stored.record.owner) in (None, snapshot.me):
+        return False
+    is_silent = role_of(snapshot, group, owner or "") in (None, InstanceRole.UNKNOWN)
+    is_held = proof_of_stop(snapshot, stored.record) is None
+    return is_silent and is_held and has_one_primary(snapshot, group)
+
+
 def _is_same_boot(snapshot: Snapshot, group: str) -> bool:
     record = snapshot.ownerships[group].record
     session = snapshot.sessions.get(record.owner or "")
@@ -241,7 +253,7 @@ def restart_reason(snapshot: Snapshot, group: str, server: str) -> str:
     return "with a changed spec" if status and status.outdated else "at an operator's request"
 
 
-def _why_not_caught_up(snapshot: Snapshot, group: str, server: str) -> str | None:
+def why_not_caught_up(snapshot: Snapshot, group: str, server: str) -> str | None:
     """Explain why a replica does not seem to follow its primary; None if it does.
 
     Agents such as `heartbeat:pgsql` give all replicas but one -INFINITY, even if they are current.
@@ -266,7 +278,7 @@ def why_no_restart(snapshot: Snapshot, group: str) -> str | None:
         if status is not None and status.settling and not status.outdated:
             why = why or "the instance has only just started"
         if has_one_primary(snapshot, group) and not is_outdated(snapshot, group, server):
-            why = why or _why_not_caught_up(snapshot, group, server)
+            why = why or why_not_caught_up(snapshot, group, server)
         if why is not None:
             return f"on {server}, {why.removesuffix(' there')}"
     return None

@@ -4,7 +4,7 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.records import Phase
 from reconciler.decide.records.roles import InstanceRole, Stage
 from reconciler.decide.roles.changes import is_taken
-from reconciler.decide.roles.instances import follows_a_primary, is_granted, status_of
+from reconciler.decide.roles.instances import is_granted, may_rival_a_primary, status_of
 from reconciler.decide.servers.membership import (
     Standing,
     owned_by,
@@ -80,7 +80,9 @@ def may_only_score_itself(snapshot: Snapshot, resource: str) -> bool:
     A replica that was promoted by hand would else disqualify the real primary, and take its place.
     """
     found = snapshot.specs.resources.get(instance_name(resource, snapshot.me))
-    return found is not None and follows_a_primary(snapshot, plain_name(found.spec.group))
+    return found is not None and may_rival_a_primary(snapshot, plain_name(found.spec.group))
+
+
 def _roles_in_change(snapshot: Snapshot, group: str) -> dict[str, str]:
     """Return the roles that a step under way knows. Status reports can be a step behind.
 

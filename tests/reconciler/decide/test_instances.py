@@ -7,7 +7,7 @@ import pytest
 
 from reconciler.decide.records import OperationKind, OperationPhase, Phase, Wanted
 from reconciler.decide.roles.derived import RoleSpec, read_saved
-from reconciler.decide.roles.instances import next_to_restart, why_no_restart
+from reconciler.decide.roles.instances import may_rival_a_primary, next_to_restart, why_no_restart
 from reconciler.decide.roles.tools import instance_roles, right_to_write
 from reconciler.decide.snapshot import Cloned
 from specs.resource import Resource
@@ -173,3 +173,20 @@ def test_a_restart_in_turns_is_only_for_instances_and_can_be_cancelled() -> None
     assert next_to_restart(scene.snapshot(), "web") == "n2"
     scene.store(scene.operation(OperationKind.CANCEL, "operation/01", id="02").decide())
     assert next_to_restart(scene.snapshot(), "web") is None
+
+
+def test_a_restart_in_turns_needs_every_replica() -> None:
+    behind, down = primary_on("n1", "10", "10", "-1000"), primary_on("n1").no_session("n3")
+    for scene, why in ((behind, "its promotion score is -1000"), (down, "the server is down")):
+        phase, text = result(scene.operation(OperationKind.RESTART, "resource/pg").decide())
+        assert (phase, f"on n3, {why}" in text) == (OperationPhase.FAILED, True)
+
+
+def test_an_owner_that_reports_nothing_may_still_be_the_primary() -> None:
+    def is_rival(scene: Scene) -> bool:
+        return may_rival_a_primary(scene.snapshot(), "web")
+
+    assert is_rival(primary_on("n1", me="n2"))
+    assert is_rival(primary_on("n1", me="n2").no_session("n1"))
+    assert not is_rival(primary_on("n1", me="n2").no_session("n1").fenced("n1"))
+    assert not is_rival(report(primary_on("n1", me="n2"), "n1", "replica"))

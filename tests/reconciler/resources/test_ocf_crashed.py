@@ -1,6 +1,7 @@
 """The stop of an instance whose agent refuses it, as PAF does after a crash."""
 
 import asyncio
+from contextlib import nullcontext
 
 import pytest
 
@@ -16,9 +17,11 @@ from tests.support.resources.places import driver_of, permit, resource_from
 PAF = "heartbeat:pgsqlms"
 
 
-async def crashed(host: MemoryHost, agent: str, runs: str = "primary-replica") -> BoundDriver:
+async def crashed(
+    host: MemoryHost, agent: str, runs: str = "primary-replica", **more: object
+) -> BoundDriver:
     host.agents.installed[agent] = DUMMY
-    driver = driver_of(resource_from(TEXT), host, agent=agent, runs=runs)
+    driver = driver_of(resource_from(TEXT), host, agent=agent, runs=runs, **more)
     await driver.activate(permit())
     host.agents.answers["stop"] = Sample(False, "exit code 1", "Unexpected state", 1)
     host.agents.answers["monitor"] = Sample(False, "exit code 9", "", 9)
@@ -50,6 +53,16 @@ async def test_one_that_its_monitor_still_finds_is_not_stopped() -> None:
     with pytest.raises(TimeoutError):
         await asyncio.wait_for(driver.deactivate(1), 0.2)
     assert (await driver.observe()).state is ResourceState.ACTIVE
+
+
+@pytest.mark.parametrize("is_alive", [False, True])
+async def test_a_database_that_the_kill_has_missed_is_not_stopped(is_alive: bool) -> None:
+    host = MemoryHost()
+    driver = await crashed(host, PAF, parameters={"pgdata": "/srv/pg"})
+    await host.daemons.write("/srv/pg/postmaster.pid", "77\n/srv/pg\n")
+    await host.daemons.write("/proc/77/cmdline", "postgres\0-D\0/srv/pg" if is_alive else "sshd")
+    with pytest.raises(ResourceError, match="77 is still running") if is_alive else nullcontext():
+        await driver.deactivate(1)
 
 
 @pytest.mark.parametrize(("agent", "runs"), [("linbit:drbd", "primary-replica"), (PAF, "once")])
