@@ -100,9 +100,11 @@ class InstanceView:
 
     @property
     def problem(self) -> str:
-        verb = "has" if self.role is Role.FAILED else "is"
-        article = "a " if self.role in (Role.PRIMARY, Role.REPLICA) else ""
-        return f"the instance on {self.server} {verb} {article}{self.text}"
+        if self.role is Role.FAILED:
+            return f"the instance on {self.server} has {self.text}"
+        if self.role in (Role.PRIMARY, Role.REPLICA):
+            return f"the instance on {self.server} is a {self.text}"
+        return f"the instance on {self.server} is {self.text}"
 
     def to_json(self) -> dict[str, Any]:
         return {

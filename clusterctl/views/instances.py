@@ -56,9 +56,10 @@ def _role_step(group: GroupView, instances: Iterable[InstanceView], records: Sto
     """Name the promotion or demotion that the group's start or stop still needs; else ""."""
     name = role_resource(group, records)
     role = next((one.role for one in instances if one.server == group.owner), None)
-    steps = {(Phase.STARTING, Role.REPLICA): "promoted", (Phase.STOPPING, Role.PRIMARY): "demoted"}
-    step = steps.get((group.phase, role)) if name and role else None
-    return f"{name} is not {step} on {group.owner} yet" if step else ""
+    if name and (group.phase, role) == (Phase.STARTING, Role.REPLICA):
+        return f"{name} is not promoted on {group.owner} yet"
+    is_demoting = name and (group.phase, role) == (Phase.STOPPING, Role.PRIMARY)
+    return f"{name} is not demoted on {group.owner} yet" if is_demoting else ""
 
 
 def _instance(

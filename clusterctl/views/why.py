@@ -131,9 +131,12 @@ def _placement(group: str, specs: "SpecSet", records: StoredRecords) -> dict[str
         for rule in rules:
             kind, name = ("label", rule.label) if rule.label else ("attribute", rule.attribute)
             value = (labels if rule.label else attributes).get(name or "", "not set")
-            wish = "required" if rule.rule == "require" else "preferred"
-            why = rule.mismatch(labels, attributes)
-            texts.append(f"{why} ({wish}: not met)" if why else f"{kind} {name} is {value}")
+            if not (why := rule.mismatch(labels, attributes)):
+                texts.append(f"{kind} {name} is {value}")
+            elif rule.rule == "require":
+                texts.append(f"{why} (required: not met)")
+            else:
+                texts.append(f"{why} (preferred: not met)")
         found[f"placement on {server}"] = "; ".join(texts)
     return found
 
