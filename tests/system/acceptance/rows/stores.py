@@ -54,6 +54,7 @@ REDIS = Row(
     on_all_servers=True,
     more_specs=_specs("redis", 143, "primary-replica", {"wait_last_known_master": "true"}),
     install="""
+        systemctl mask redis-server  # else an upgrade starts it, and that removes /run/redis
         printf '%s\\n' 'bind 0.0.0.0' 'protected-mode no' 'appendonly yes' 'appendfsync always' \
             'replicaof no-such-master 6379' 'repl-diskless-sync-delay 0' >>/etc/redis/redis.conf
     """,
