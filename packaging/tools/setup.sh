@@ -10,6 +10,7 @@
 #                               tests need; guest: what tests/system/guests needs; data: the database of
 #                               examples/03-postgres-mirror; bench: what only the benchmarks need
 #   setup.sh acceptance         the workloads of tests/system/acceptance, their clients, and the guest
+#   setup.sh pacemaker          Pacemaker and PAF, for the comparisons with them
 set -eu
 
 root=$(CDPATH='' cd -- "$(dirname -- "$0")/../.." && pwd)
@@ -78,6 +79,12 @@ missing_packages() {
   case $wish in long | acceptance | data | bench) have mkfs.ext4 || printf 'e2fsprogs ' ;; esac
   case $wish in long | bench) have chromium || printf 'chromium ' ;; esac
   [ "$wish" != long ] || [ -e /usr/share/doc/fonts-noto-cjk ] || printf 'fonts-noto-cjk '
+  case $wish in long | pacemaker)
+    for package in pacemaker pacemaker-cli-utils fence-agents resource-agents resource-agents-paf; do
+      dpkg -s $package >/dev/null 2>&1 || printf '%s ' $package
+    done
+    ;;
+  esac
   case $wish in test | long | acceptance) ;; *) return 0 ;; esac
   for pair in systemd-nspawn:systemd-container dbus-daemon:dbus git:git; do
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"

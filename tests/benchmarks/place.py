@@ -14,7 +14,7 @@ from typing import Any
 
 from clusterctl.client.settings import Choice, resolve
 from clusterctl.lab import inside, plan
-from clusterctl.lab.demo.story import ADDRESS, PORT, Lab
+from clusterctl.lab.demo.story import ADDRESS, PORT, STEP_S, Lab
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd import EtcdStore, TlsFiles
 
@@ -142,6 +142,20 @@ def run_on(lab: Lab, server: str, *command: str) -> str:
     if done.returncode:
         raise plan.LabError(f"{command[0]} on {server}: {done.stderr.strip() or done.returncode}")
     return done.stdout
+
+
+def run_until_success(lab: Lab, server: str, *command: str) -> None:
+    """Repeat the command. Raises `LabError` if it still fails after `STEP_S`."""
+    deadline = time.monotonic() + STEP_S
+    while True:
+        try:
+            run_on(lab, server, *command)
+        except plan.LabError:
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(0.5)
+        else:
+            return
 
 
 def quiet() -> None:

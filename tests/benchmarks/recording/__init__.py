@@ -1,0 +1,1 @@
+"""Compares what an OCF agent is told by Pacemaker and by clusterctl."""
