@@ -58,6 +58,7 @@ format: setup ## apply the style
 bench: setup ## how long outages last, how fast mirrors are; JSON and a table (ARGS=mirror)
 	@sh packaging/tools/setup.sh bench
 	@$(if $(filter mirror-engines,$(ARGS)),sh packaging/tools/setup.sh guest)
+	@$(if $(filter paf,$(ARGS)),sh packaging/tools/setup.sh pacemaker)
 	@$(PYTHON) -m tests.benchmarks $(ARGS)
 
 simulate: setup ## simulated clusters with faults (SEEDS=0:200)

@@ -33,6 +33,11 @@ GOALS: dict[tuple[str, str], Goal] = {
     ("pair-crash", "default"): Goal(2500, "crash-of-three"),
     ("pair-crash-to-pacemaker", "default"): Goal(0, "pacemaker-two-node", 0.5),
     ("pair-protected", "default"): Goal(5000),
+    **{
+        (f"paf-{event}", profile): Goal(0, f"pacemaker-paf-{event}")
+        for event in ("switchover", "failover")
+        for profile in ("default", "fast-lan")
+    },
     ("cable", "default"): Goal(TOLERANCE_MS + 1000),
     **{("stalls", profile): Goal(0) for profile in ("default", "virtual")},
     ("idle-server", "default"): Goal(0, "pacemaker-idle", 4),

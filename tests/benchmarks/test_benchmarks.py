@@ -73,6 +73,12 @@ def test_a_pair_is_judged_beside_three_servers_and_pacemaker() -> None:
     assert report.missed(runs_of(crashes | slow)) == []
 
 
+def test_paf_is_judged_beside_pacemaker_for_the_same_event() -> None:
+    peer = {"pacemaker-paf-switchover": 3000, "pacemaker-paf-failover": 7000}
+    runs = runs_of({"paf-switchover": 3001, "paf-failover": 7000, **peer})
+    assert report.missed(runs) == ["paf-switchover"]
+
+
 def test_the_store_is_writable_at_the_first_commit_after_the_successful_fence() -> None:
     events = [
         EventRecord(id="0", name=name, server="n2", at_wall=at, fields={"outcome": outcome})
@@ -112,7 +118,7 @@ def test_the_benchmark_of_decisions_runs() -> None:
 @pytest.mark.integration
 @pytest.mark.timeout(900)
 @pytest.mark.skipif(bool(missing()), reason=missing() or "a lab can be made")
-@pytest.mark.parametrize("name", [*ALL, "mixed", "pair", "proxies", "--soak=0.2"])
+@pytest.mark.parametrize("name", [*ALL, "mixed", "paf", "pair", "proxies", "--soak=0.2"])
 def test_each_benchmark_runs_once(name: str, tmp_path: Path) -> None:
     program = {"peers": "keepalived", "mirror": "fio", "proxies": "/usr/sbin/haproxy"}.get(name)
     if program and shutil.which(program) is None:
