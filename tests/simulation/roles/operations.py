@@ -264,6 +264,23 @@ async def first_primary_is_promoted_alone(cluster: SimCluster) -> None:
     await reach(cluster, "PPP", "n1")
 
 
+async def lost_first_primary_holds_the_others_back(cluster: SimCluster) -> None:
+    """It may have founded a cluster, which the others cannot see until it is proven off."""
+    database = cluster.world.database
+    database.notifies = False
+    database.scores |= {"n2": None, "n3": None}
+    power_on(cluster)
+    await reach(cluster, "PRR", "n1")
+    cluster.world.hosts["n1"].bmc = "dead"
+    cluster.freeze("n1")
+    session = cluster.keys.session("n1")
+    await until(cluster, lambda: not cluster.world.state.get(session), "no session", within_s=90.0)
+    database.scores["n2"] = "10"
+    await stays(cluster, lambda: roles(cluster)[1], "the role of n2", 10.0)
+    cluster.world.hosts["n1"].bmc = "ok"
+    await until(cluster, lambda: roles(cluster)[1] == "P", "n2 is promoted", within_s=90.0)
+
+
 async def promotion_is_declined(cluster: SimCluster) -> None:
     """Only the monitor shows that the instance has not joined. It must not get the address."""
     cluster.world.database.declines.add("n1")
@@ -375,6 +392,7 @@ STORIES = (
     (address_follows_healthy_instances, CLONES),
     (all_are_primaries, PEERS),
     (first_primary_is_promoted_alone, PEERS),
+    (lost_first_primary_holds_the_others_back, PEERS),
     (promotion_is_declined, PEERS),
     (another_group_needs_an_instance, CLONES),
     (runs_changes, ROLES),
