@@ -91,7 +91,7 @@ PAF = Row(
 _HOME = "/var/lib/pgsql"
 _AS_OWNER = "cd /; runuser -u pgsql --"
 _CONTROL = f"{_AS_OWNER} {_BIN}/pg_ctl -D {_HOME}/data -l /dev/null"
-_COPY = f"{_AS_OWNER} {_BIN}/pg_basebackup --checkpoint=fast -p 5434 -D {_HOME}/data -h"
+_COPY = f"{_AS_OWNER} {_BIN}/pg_basebackup --checkpoint=fast -p 5434 -h"
 _SETTINGS = """
 cluster_name = pgsql
 listen_addresses = '*'
@@ -112,7 +112,7 @@ PGSQL = Row(
     main_process=f"{_BIN}/postgres -D {_HOME}/data",
     install=f"""
         useradd --system --uid 928 --create-home --home-dir {_HOME} --shell /bin/sh pgsql
-        if [ $(hostname) != n1 ]; then {_COPY} n1; else
+        if [ $(hostname) != n1 ]; then {_COPY} n1 -D {_HOME}/data; else
             {_AS_OWNER} {_BIN}/initdb --no-sync --auth=trust {_HOME}/data
             echo "{_SETTINGS}" >>{_HOME}/data/postgresql.conf
             printf 'host %s all samenet trust\\n' all replication >>{_HOME}/data/pg_hba.conf
@@ -147,8 +147,8 @@ PGSQL = Row(
         "PGSQL.lock",
         f"""
         if ! {_BIN}/pg_controldata {_HOME}/data | grep 'state: *shut down$'; then
-            rm -r {_HOME}/data
-            {_COPY} 10.77.2.172
+            {_COPY} 10.77.2.172 -D {_HOME}/new
+            mv {_HOME}/data {_HOME}/old; mv {_HOME}/new {_HOME}/data; rm -r {_HOME}/old
         fi
         rm {_HOME}/tmp/PGSQL.lock
         """,
