@@ -13,10 +13,15 @@ from reconciler.decide.local.elsewhere import has_run
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records.roles import InstanceRole, Intent, Stage
 from reconciler.decide.roles.changes import Notice
-from reconciler.decide.roles.instances import primaries, role_of, score, why_unpromotable
+from reconciler.decide.roles.instances import (
+    hides_primary,
+    primaries,
+    role_of,
+    score,
+    why_unpromotable,
+)
 from reconciler.decide.servers.membership import session_proven
 from reconciler.decide.servers.pause import pause_of_group, pause_revision
-from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.divergence import Divergence
 from reconciler.loops.role_changes import RoleChanges, Step
@@ -24,7 +29,7 @@ from reconciler.loops.state import AgentState
 from reconciler.ports.driver import Permit, PermitExpired, ResourceError, ResourceState
 from reconciler.ports.host import HostError
 from reconciler.ports.roles import Promotes
-from specs.instances import ALL_PRIMARY, instance_name, plain_name
+from specs.instances import ALL_PRIMARY, plain_name
 from specs.resource import Resource
 
 ELECTION_MONITOR_S = 1.0
@@ -321,16 +326,16 @@ class Instance:
         Two that start together, each without seeing a primary, could found separate clusters.
         """
         state, me = self._state, self._state.me
+        if hides_primary(snapshot, self.group):
+            return
         if _has_primary(snapshot, self.group) or (await self.driver.role_timing()).notify_s:
             await self.promote(permit)  # notifications order the steps anyway
-            return
-        if _may_hide_a_primary(snapshot, self.group):
             return
         async with self.changes.alone(Step("promote", Intent(promote=(me,)), 0.0, permit.is_valid)):
             now = state.snapshot()
             if now is None or _has_primary(now, self.group) or pause_of_group(now, self.group):
                 return
-            if _may_hide_a_primary(now, self.group):
+            if hides_primary(now, self.group):
                 return
             try:
                 if why_unpromotable(now, self.group, me) is None:
@@ -349,17 +354,6 @@ class Instance:
         if self.permit is None or self.needs_restart or not self.role.is_running:
             return False
         return (await self.driver.observe()).state is ResourceState.ACTIVE
-
-
-def _may_hide_a_primary(snapshot: Snapshot, group: str) -> bool:
-    """Return whether a server that reports nothing may still run the instance it was given."""
-    for server in snapshot.specs.servers_of(group):
-        stored = snapshot.ownerships.get(instance_name(group, server))
-        if stored is None or stored.record.owner is None or server in snapshot.sessions:
-            continue
-        if proof_of_stop(snapshot, stored.record) is None:
-            return True
-    return False
 
 
 def _has_primary(snapshot: Snapshot, group: str) -> bool:

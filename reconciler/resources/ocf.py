@@ -779,7 +779,8 @@ class Ocf(PromotableType):
         settings = await self._settings(place)
         folder = (settings.get("datadir") or settings.get("pgdata") or "").rstrip("/")
         pid = (await _read(place, f"{folder}/postmaster.pid")).partition("\n")[0] if folder else ""
-        if pid.isdecimal() and folder in await _read(place, f"/proc/{pid}/cmdline"):
+        command = await _read(place, f"/proc/{pid}/cmdline") if pid.isdecimal() else ""
+        if command.partition("\0")[0].endswith(("postgres", "postmaster")):
             raise ResourceError(f"{reason}; its process {pid} is still running")
         place.events.emit("resource_killed", group=place.group, resource=place.name, reason=reason)
 

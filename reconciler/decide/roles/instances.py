@@ -186,6 +186,8 @@ def why_unhealthy(snapshot: Snapshot, group: str, server: str) -> str | None:
     role = role_of(snapshot, group, server)
     fit = (InstanceRole.PRIMARY, InstanceRole.REPLICA)[: 1 + cloned.one_primary]
     if cloned.promotable and role not in fit:
+        if not cloned.one_primary and (hidden := hides_primary(snapshot, group)):
+            return f"the first promotion waits until {hidden} reports its instance or is fenced"
         return f"the role of {cloned.promotable} is {role or InstanceRole.UNKNOWN.value} there"
     return None
 
@@ -204,7 +206,24 @@ def is_being_promoted(snapshot: Snapshot, group: str, server: str) -> bool:
     """Return whether the server is about to promote its `all-primary` instance by itself."""
     is_replica = role_of(snapshot, group, server) == InstanceRole.REPLICA
     is_due = is_replica and why_unpromotable(snapshot, group, server) is None
-    return is_due and not has_one_primary(snapshot, group)
+    return is_due and not has_one_primary(snapshot, group) and not hides_primary(snapshot, group)
+
+
+def hides_primary(snapshot: Snapshot, group: str) -> str | None:
+    """Return a server that may run the only `all-primary` primary without reporting it, if any.
+
+    No instance is promoted meanwhile, because it could found a second cluster.
+    """
+    roles = {name: role_of(snapshot, group, name) for name in snapshot.specs.servers_of(group)}
+    if InstanceRole.PRIMARY in roles.values():
+        return None
+    for server, role in roles.items():
+        stored = snapshot.ownerships.get(instance_name(group, server))
+        if stored is None or stored.record.owner is None:
+            continue
+        if role in (None, InstanceRole.UNKNOWN) and proof_of_stop(snapshot, stored.record) is None:
+            return server
+    return None
 
 
 def why_down(snapshot: Snapshot, group: str, server: str) -> str | None:
@@ -271,6 +290,9 @@ def why_no_restart(snapshot: Snapshot, group: str) -> str | None:
     """Explain why no instance may be restarted now; None if one may."""
     reports = {server: status_of(snapshot, group, server) for server in in_service(snapshot, group)}
     changed_at = min((one.revision for one in reports.values() if one and one.outdated), default=0)
+    for server in snapshot.specs.servers_of(group) if has_one_primary(snapshot, group) else ():
+        if server not in reports and why_unwanted(snapshot, group, server) is None:
+            return f"on {server}, the server is down"  # commits may depend on the other replica
     for server, status in reports.items():
         why = why_unhealthy(snapshot, group, server)
         if status is not None and status.revision < changed_at:  # else the owner might be first
@@ -294,7 +316,9 @@ def next_to_restart(snapshot: Snapshot, group: str) -> str | None:
     if not outdated or why_no_restart(snapshot, group) is not None:
         return None
     stored = snapshot.ownerships.get(group)
-    return min(outdated, key=lambda server: stored is not None and stored.record.owner == server)
+    owner = stored.record.owner if stored else None
+    # A replica that is behind comes first, and must then catch up before a good one restarts.
+    return min(outdated, key=lambda s: (s == owner, why_unpromotable(snapshot, group, s) is None))
 
 
 def ruled_out_by_instances(snapshot: Snapshot, group: str, server: str) -> str | None:

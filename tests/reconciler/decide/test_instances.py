@@ -7,11 +7,17 @@ import pytest
 
 from reconciler.decide.records import OperationKind, OperationPhase, Phase, Wanted
 from reconciler.decide.roles.derived import RoleSpec, read_saved
-from reconciler.decide.roles.instances import may_rival_a_primary, next_to_restart, why_no_restart
+from reconciler.decide.roles.instances import (
+    hides_primary,
+    may_rival_a_primary,
+    next_to_restart,
+    why_no_restart,
+    why_unhealthy,
+)
 from reconciler.decide.roles.tools import instance_roles, right_to_write
 from reconciler.decide.snapshot import Cloned
 from specs.resource import Resource
-from tests.reconciler.decide.roles_setup import SERVERS, primary_on, replicas, report
+from tests.reconciler.decide.roles_setup import SERVERS, attributes, primary_on, replicas, report
 from tests.support.decide.build import KEYS, Plain, Scene, granted, reasons, result
 
 
@@ -190,3 +196,20 @@ def test_an_owner_that_reports_nothing_may_still_be_the_primary() -> None:
     assert is_rival(primary_on("n1", me="n2").no_session("n1"))
     assert not is_rival(primary_on("n1", me="n2").no_session("n1").fenced("n1"))
     assert not is_rival(report(primary_on("n1", me="n2"), "n1", "replica"))
+
+
+def test_a_changed_spec_spares_the_only_good_replica() -> None:
+    behind = attributes(outdated(*SERVERS), "n3", {"master-pg": "-1000"})
+    assert next_to_restart(behind.snapshot(), "web") == "n3"
+    down = outdated(*SERVERS).no_session("n3").snapshot()
+    assert next_to_restart(down, "web") is None
+    assert why_no_restart(down, "web") == "on n3, the server is down"
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_a_first_promotion_names_the_server_that_it_waits_for(is_lost: bool) -> None:
+    scene = replicas().resource("pg", runs="all-primary")
+    assert hides_primary(scene.snapshot(), "web") is None
+    snapshot = (scene.no_session("n3") if is_lost else report(scene, "n3", "unknown")).snapshot()
+    assert "waits until n3 reports" in (why_unhealthy(snapshot, "web", "n2") or "")
+    assert hides_primary(report(scene, "n1", "primary").snapshot(), "web") is None

@@ -60,7 +60,7 @@ async def test_a_database_that_the_kill_has_missed_is_not_stopped(is_alive: bool
     host = MemoryHost()
     driver = await crashed(host, PAF, parameters={"pgdata": "/srv/pg"})
     await host.daemons.write("/srv/pg/postmaster.pid", "77\n/srv/pg\n")
-    await host.daemons.write("/proc/77/cmdline", "postgres\0-D\0/srv/pg" if is_alive else "sshd")
+    await host.daemons.write("/proc/77/cmdline", "/bin/postgres\0-D\0." if is_alive else "sshd")
     with pytest.raises(ResourceError, match="77 is still running") if is_alive else nullcontext():
         await driver.deactivate(1)
 
