@@ -19,6 +19,7 @@ from clusterctl.lab import down, plan
 from clusterctl.recipes import iscsi, mariadb, postgres, vm
 from reconciler.adapters.linux import file_system_check
 from reconciler.adapters.linux.volumes import LinuxVolumes
+from reconciler.decide.keys import Keys
 from reconciler.fences import poison_pill
 from reconciler.mirror import commands
 from reconciler.mirror.engine import Engine
@@ -242,6 +243,7 @@ def test_the_data_of_a_former_store_is_moved_aside(
     identity = SimpleNamespace(addresses=())
     todo: Any = SimpleNamespace(layout=layout, identity=identity, is_under_way=lambda: False)
     todo.facts, todo.marker, todo.digest = SimpleNamespace(ports=()), tmp_path / "marker", ""
+    todo.keys, todo.backup, todo.lost = Keys("demo"), SimpleNamespace(values={}), ()
 
     def next_step(*_: object) -> None:
         raise BootstrapError("the rest needs a real server")

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 from xml.etree.ElementTree import Element
 
-import yaml
+from ruamel.yaml import YAML
 
 from clusterctl.lab import plan
 from clusterctl.lab.demo.lab_program import LabProgram
@@ -61,7 +61,9 @@ def _specs() -> str:
 
 def _server() -> dict[str, Any]:
     """Return the spec of the database."""
-    return next(each["spec"] for each in yaml.safe_load_all(_specs()) if "agent" in each["spec"])
+    return next(
+        each["spec"] for each in YAML(typ="safe").load_all(_specs()) if "agent" in each["spec"]
+    )
 
 
 def _monitor_s() -> int:

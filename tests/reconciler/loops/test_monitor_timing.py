@@ -55,7 +55,7 @@ def play(
             return await monitor.spec.sample(SimpleNamespace(monitors=lambda: state.monitors))
         return answer(monitor.metadata.name, loop.now)
 
-    state.specs.witnesses = frozenset()
+    state.specs.witnesses, state.specs.cloned = frozenset(), {}
     state.specs.monitors = {
         name: Monitor(metadata=Metadata(name=name), spec=spec) for name, spec in specs.items()
     }
