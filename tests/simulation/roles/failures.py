@@ -145,8 +145,9 @@ async def promotion_waits_for_the_heartbeat_daemon(cluster: SimCluster) -> None:
     await begin(cluster)
     moving = asyncio.ensure_future(ask(cluster, OperationKind.MOVE, "group/a", "n2"))
     await until_action(cluster, "n1", "demote")
-    cluster.kill_pulse("n2", 3.0)
+    cluster.world.hosts["n2"].memory["drops_answers"] = True
     await stays(cluster, lambda: "promote n2" in actions(cluster), "no promotion", 2.5)
+    del cluster.world.hosts["n2"].memory["drops_answers"]
     await moving
     await until(cluster, lambda: roles(cluster).count("P") == 1, "a primary")
 
@@ -430,6 +431,9 @@ async def all_lose_power_and_the_primary_stays_off(cluster: SimCluster) -> None:
         cluster.set_power(name, True)
     await until(cluster, lambda: roles(cluster)[1] == "R", "the instance on n2 starts")
     await ask(cluster, OperationKind.CONFIRM_FENCE, "server/n1", boot_id="n1-boot-1")
+    while instance(cluster, "n3") is None:
+        expect(cluster.owner("a") != "n2", "the grant waits for the instance on n3")
+        await asyncio.sleep(0.05)
     await reach(cluster, "-RP", "n3", within_s=45.0)
 
 

@@ -436,7 +436,8 @@ class SimPeers:
             pulse.dead_man.register(self._entries, self._clock.now())
 
     def is_registered(self) -> bool:
-        return self._entries is not None and self._connected() is not None
+        answers = self._connected() is not None and not self._host.memory.get("drops_answers")
+        return self._entries is not None and answers
 
     def arm(self, descriptor: int, timeout_s: float, stall_s: float = 0.0) -> None:
         self._watchdog = descriptor, timeout_s, stall_s
