@@ -1,22 +1,18 @@
 """Runs OCF resource agents written for other cluster managers, unmodified."""
 
 import asyncio
-import ipaddress
 import re
 import zlib
 from collections.abc import Mapping
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from signal import SIGKILL
-from typing import Annotated, Any, Literal
+from typing import Literal
 
-from pydantic import AfterValidator, BeforeValidator, Discriminator, Field, Tag, WithJsonSchema
-
-from reconciler.agent_metadata import agent_name
 from reconciler.decide.records.readiness import Lack, LackCode
 from reconciler.decide.records.roles import InstanceRole
 from reconciler.patience import extend
-from reconciler.plugin import Place, PromotableType, StartLevel, type_field
+from reconciler.plugin import Place, StartLevel, type_field
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
 from reconciler.ports.host import HostError, RunnerState, RunnerView, StopPlan
 from reconciler.ports.inventory import Need, StartCheck
@@ -39,6 +35,13 @@ from reconciler.resources._ocf_answers import (
     is_running,
 )
 from reconciler.resources._ocf_clones import clone_variables, role_in
+from reconciler.resources._ocf_fields import OcfFields
+from reconciler.resources._ocf_known import (
+    ONE_PER_SERVER,
+    ONLY_PROCESSES,
+    USERS,
+)
+from reconciler.resources._ocf_state import judge_start, observation_of, read_text, until_started
 from reconciler.resources._ocf_validation import STAND_INS, is_below_any, refuses
 from reconciler.resources._program import last_words
 from reconciler.resources._release import ocf_mount, releasing_ocf_mount, separate_mount
@@ -52,11 +55,8 @@ from reconciler.resources._stopping import (
 )
 from reconciler.resources._strays import hidden_mount
 from reconciler.resources._wrappers import Launch
-from reconciler.secret_source import SecretSource
-from specs.declaration import field
 from specs.instances import PROMOTABLE, plain_name
-from specs.resource import ResourceSpec, Use
-from specs.scalars import Duration
+from specs.resource import ResourceSpec
 
 TIMEOUT_S = 20.0
 """Default timeout for an action that has none in the agent's metadata."""
@@ -75,92 +75,11 @@ GRACE_SHARE = 0.1
 RECHECK_S = 0.5
 SHORTEST_INTERVAL_S, LOOK_AGAIN_S = MIN_INTERVAL_S, RECHECK_S  # released names
 
-_LEVELS: dict[str, int] = {
-    **dict.fromkeys(("IPaddr", "IPaddr2", "IPsrcaddr", "IPv6addr", "Route"), StartLevel.ADDRESS),
-    "iscsi": StartLevel.DISK - 6,  # before disks without a file system
-    **dict.fromkeys(("mdraid", "Raid1"), StartLevel.DISK - 4),
-    **dict.fromkeys(("LVM", "LVM-activate", "ZFS"), StartLevel.DISK - 3),
-    "crypt": StartLevel.DISK - 2,
-    "vdo-vol": StartLevel.DISK - 1,
-    "Filesystem": StartLevel.DISK,
-    **dict.fromkeys(("nfsserver", "iSCSITarget", "nvmet-subsystem"), StartLevel.SHARE),
-    **dict.fromkeys(("exportfs", "iSCSILogicalUnit", "nvmet-namespace"), StartLevel.SHARE + 2),
-    **dict.fromkeys(("nvmet-port",), StartLevel.SHARE + 4),
-}
-"""Start levels of the agents that others depend on. All other agents start last."""
-
-
-_ONE_PER_SERVER = ("heartbeat:nfsserver", "heartbeat:nginx", "heartbeat:apache")
-"""OCF agents for daemons that exist only once on a server.
-
-Their monitor action may report the daemon as running even if another resource started it.
-"""
-
-_ONLY_PROCESSES = ("heartbeat:pgsqlms", "heartbeat:pgsql")
-"""OCF agents whose instances are nothing but processes, and survive being killed.
-
-PAF refuses to stop a database that has crashed, and `pgsql` retries its tools without end while the
-store is away. Neither is a reason to reset a server. For other agents a failed stop proves nothing:
-the role may be kept by the kernel.
-"""
-
-_USERS = {"heartbeat:pgsql": "pgdba", "heartbeat:mysql": "user"}
-"""For each agent, the parameter naming the data's owner, who needs the same UID on every server."""
-
-_MAY_BE_SHARED = re.compile(
-    r"(?!heartbeat:)|heartbeat:(Dummy|dummypy|symlink|dnsupdate|sfex|scsi2reservation|vmware"
-    r"|SAP|aws|azure|aliyun|gcp|oci|openstack)"
-)
-"""Matches the OCF agents that may write shared data.
-
-These are agents whose state may be on shared storage or in a remote service, and all unknown
-agents.
-"""
-
-_ADVISED = "taken from the agent's metadata"
 _RELOADS = ("reload-agent", "reload")
 """The names of the OCF action that applies changed parameters, newer name first."""
 
 
-_ADDRESSES = {
-    "heartbeat:IPaddr": "ip",
-    "heartbeat:IPaddr2": "ip",
-    "heartbeat:IPv6addr": "ipv6addr",
-}
-"""Agents that configure an IP address, each with the parameter that holds the address."""
-
-
-def _as_text(value: Any) -> Any:
-    """Accept numbers and booleans too, since the agent receives every parameter as text."""
-    if isinstance(value, bool):
-        return "true" if value else "false"
-    return str(value) if isinstance(value, int) else value
-
-
-def _plain(text: str) -> str:
-    if "\0" in text:
-        raise ValueError("a NUL character can't be passed to a program")
-    return text
-
-
-def _kind_of(value: Any) -> str:
-    return "secret" if isinstance(value, dict | SecretSource) else "text"
-
-
-_Text = Annotated[
-    str,
-    BeforeValidator(_as_text),
-    AfterValidator(_plain),
-    WithJsonSchema({"type": ["string", "integer", "boolean"]}),
-]
-ParameterName = Annotated[str, Field(pattern=r"^[A-Za-z0-9_]+$")]
-Parameter = Annotated[
-    Annotated[_Text, Tag("text")] | Annotated[SecretSource, Tag("secret")],
-    Discriminator(_kind_of),
-]
-
-
-class Ocf(PromotableType):
+class Ocf(OcfFields):
     """An OCF resource agent, such as those of the Debian package resource-agents.
 
     The agent runs unmodified, from `/usr/lib/ocf/resource.d/PROVIDER/NAME` on each server. It needs
@@ -216,119 +135,6 @@ class Ocf(PromotableType):
     """
 
     type: Literal["ocf"] = type_field("ocf", impact="resource")
-    agent: Annotated[str, AfterValidator(agent_name)] = field(
-        "The agent, as PROVIDER:NAME.", impact="resource", example="heartbeat:nfsserver"
-    )
-    parameters: dict[ParameterName, Parameter] = field(
-        "Parameters of the agent, as its metadata name them. A secret is written as "
-        "`{file: PATH}` or `{env: NAME}`.",
-        default_factory=dict,
-        impact="resource",
-        example={"ip": "10.77.2.100", "password": {"file": "/etc/app/password"}},
-    )
-    start_timeout: Annotated[Duration, Field(ge=0.1, le=86400)] | None = field(  # type: ignore[assignment]
-        "Timeout for one start.",
-        default=None,
-        impact="none",
-        example="60s",
-        default_text=_ADVISED,
-    )
-    stop_timeout: Annotated[Duration, Field(ge=0.1, le=86400)] | None = field(  # type: ignore[assignment]
-        "Timeout for one stop. A stop that exceeds it has failed.",
-        default=None,
-        impact="none",
-        example="60s",
-        default_text=_ADVISED,
-    )
-    monitor_interval: Annotated[Duration, Field(ge=1, le=86400)] | None = field(
-        "Interval between monitor actions.",
-        default=None,
-        impact="none",
-        example="10s",
-        default_text=_ADVISED,
-    )
-    monitor_timeout: Annotated[Duration, Field(ge=0.5, le=3600)] | None = field(
-        "Timeout for one monitor action, after which it is killed.",
-        default=None,
-        impact="none",
-        example="20s",
-        default_text=_ADVISED,
-    )
-    monitor_depth: int = field(
-        "Check level of the monitor action: one of the depths in the agent's metadata.",
-        default=0,
-        impact="none",
-        ge=0,
-        le=100,
-    )
-    notify: bool = field(
-        "Whether the instances of a resource with roles are told before and after each start, "
-        "stop, promotion and demotion, if the agent has the action `notify`.",
-        default=True,
-        impact="resource",
-    )
-    promote_timeout: Annotated[Duration, Field(ge=0.1, le=86400)] | None = field(
-        "Timeout for one promotion or demotion.",
-        default=None,
-        impact="none",
-        example="60s",
-        default_text=_ADVISED,
-    )
-    check_parameters: bool = field(
-        "Whether a server counts as not ready when the agent's `validate-all` fails there. Set it "
-        "to false for an agent that rejects parameters with which it can start.",
-        default=True,
-        impact="none",
-    )
-    writes_shared_data: bool = field(
-        "Whether data could be corrupted if two servers ran the resource at once. If true, its "
-        "group cannot use the proofs `expired` and `none`. Set it to false if the resource has no "
-        "data, or only local data on each server.",
-        default=True,
-        impact="none",
-    )
-
-    @property
-    def one_writer(self) -> bool:
-        return self.writes_shared_data
-
-    @property
-    def level(self) -> int:  # type: ignore[override]
-        """Return the resource's rank in the group's start order, based on the kind of OCF agent."""
-        return _LEVELS.get(self.agent.partition(":")[2], StartLevel.WORKLOAD)
-
-    @property
-    def precedes_addresses(self) -> bool:
-        """Whether this resource starts before the group's addresses.
-
-        This applies to exports: clients get errors if they reach a server that lacks their export.
-        """
-        return self.agent.endswith((":exportfs", ":iSCSILogicalUnit"))
-
-    @property
-    def binds_address(self) -> bool:
-        return self.agent.endswith(":nvmet-port") or bool(
-            {"portals", "nfs_ip"} & {*self.parameters}
-        )
-
-    def why_only_once(self) -> str:
-        is_remote = self.agent.endswith(":Filesystem") and bool(ocf_mount(self.parameters)[1])
-        if self.level <= StartLevel.DISK and not is_remote:
-            return "addresses and disks run only on the group's owner"
-        return ""
-
-    def uses(self) -> tuple[Use, ...]:
-        directory = self.parameters.get("directory")
-        if not self.agent.endswith(":Filesystem") or not isinstance(directory, str):
-            return ()
-        return (Use("parameters", directory, below=("directory",)),)
-
-    def used_addresses(self) -> tuple[str, ...]:
-        value = self.parameters.get(_ADDRESSES.get(self.agent, ""))
-        try:
-            return (str(ipaddress.ip_address(value)),) if isinstance(value, str) else ()
-        except ValueError:
-            return ()  # the agent itself refuses it
 
     async def readiness(self, place: Place) -> StartCheck:
         """Check whether this server can start the resource.
@@ -342,7 +148,7 @@ class Ocf(PromotableType):
             launch = await self._launch(place)
             known = gaps(launch.start, self.agent)
             found += await launch.check(place, known, clients=bool(launch.start))
-        if not found.lacks and (key := _USERS.get(self.agent)):
+        if not found.lacks and (key := USERS.get(self.agent)):
             user = (await self._settings(place)).get(key)
             if user:
                 users = await place.look_for(Need(LackCode.USER, user, compared=True))
@@ -396,7 +202,7 @@ class Ocf(PromotableType):
         """
         if self.agent.startswith("heartbeat:"):
             return ""
-        return await _read(place, f"{ROOT}/resource.d/{self.agent.replace(':', '/')}")
+        return await read_text(place, f"{ROOT}/resource.d/{self.agent.replace(':', '/')}")
 
     async def _settings(self, place: Place) -> dict[str, str]:
         """Return the non-secret parameters, with defaults from the metadata filled in."""
@@ -413,7 +219,7 @@ class Ocf(PromotableType):
         named = {k: v for k, v in settings.items() if k in self.parameters or k == "pgdata"}
         found = of_agent(self.agent, named, plain_name(place.name))
         if self.agent == "heartbeat:VirtualDomain":
-            definition = await _read(place, settings.get("config", ""))
+            definition = await read_text(place, settings.get("config", ""))
             return Footprint(domains=tuple(re.findall(r"<name>([^</]+)</name>", definition)[:1]))
         if (launch := await self._launch(place)).start:
             direct = of_scripts(launch.start, launch.stop, launch.variables)
@@ -448,10 +254,10 @@ class Ocf(PromotableType):
 
     async def observe(self, place: Place) -> Observation:
         view = await place.host.runners.observe(place.name)
-        state, reason = _judge(view)
+        state, reason = judge_start(view)
         heard = place.host.agents.heard(place.name)
         if state is ResourceState.ACTIVE and heard is not None and heard.epoch == view.epoch:
-            return _seen(heard)
+            return observation_of(heard)
         # If an earlier cluster agent process started it, the next monitor action shows its state.
         # Checking all resources at once would overload a busy server.
         return Observation(state, reason, view.epoch)
@@ -498,20 +304,6 @@ class Ocf(PromotableType):
 
     async def stray_check_is_costly(self, place: Place) -> bool:  # noqa: ARG002 - it is a program
         return True
-
-    @property
-    def stray_check_id(self) -> str:
-        state_file = str(self.parameters.get("state", "/run/"))
-        if self.agent == "heartbeat:Dummy" and state_file.startswith(("/run/", "/var/run/")):
-            return ""
-        settings = repr((self.agent, sorted(self.parameters.items())))
-        return f"{zlib.crc32(settings.encode()):x}" if _MAY_BE_SHARED.match(self.agent) else ""
-
-    def shares_instance_with(self, other: ResourceSpec) -> bool:
-        if not isinstance(other, Ocf):
-            return False
-        is_same = bool(self.parameters) and other.parameters == self.parameters
-        return other.agent == self.agent and (is_same or self.agent in _ONE_PER_SERVER)
 
     async def changed(self, place: Place) -> None:
         await place.host.agents.changed(place.name)
@@ -664,10 +456,10 @@ class Ocf(PromotableType):
                 action = await self._first_action(place)
                 call = self._call(place, action, await self.start_limit(place))
                 await place.host.agents.start(call, permit)
-                await _until_ended(place)
-        await _until_ended(place)  # an earlier agent of the cluster may have begun it
+                await until_started(place)
+        await until_started(place)  # an earlier agent of the cluster may have begun it
         view = await runners.observe(place.name)
-        if _judge(view)[0] is not ResourceState.ACTIVE:
+        if judge_start(view)[0] is not ResourceState.ACTIVE:
             told = explained(view.exit_code, runners.log_tail(place.name))
             raise ResourceError(
                 f"its start: {told}",
@@ -682,7 +474,7 @@ class Ocf(PromotableType):
         """Return whether a start at this epoch is in progress, or complete and still active."""
         if view.state is RunnerState.RUNNING:
             return True
-        if _judge(view)[0] is not ResourceState.ACTIVE:
+        if judge_start(view)[0] is not ResourceState.ACTIVE:
             return False
         # Check a mount before adopting it. If it is missing, later resources would write to the
         # bare mount point.
@@ -724,7 +516,7 @@ class Ocf(PromotableType):
             await self._end(place, epoch, view)
 
     async def _was_started_by_hand(self, place: Place) -> bool:
-        is_ours = place.elsewhere().is_proven and self.agent not in _ONE_PER_SERVER
+        is_ours = place.elsewhere().is_proven and self.agent not in ONE_PER_SERVER
         if not is_ours or is_running(await self._ask(place)):
             return is_ours
         left = await self._other_mount(place)  # an earlier stop may have failed to release it
@@ -736,13 +528,13 @@ class Ocf(PromotableType):
         The start record is removed last, so that an interrupted stop is repeated.
         """
         async with place.host.agents.turn("stop"), AsyncExitStack() as mounts:
-            if _judge(view)[0] is not ResourceState.ACTIVE:
+            if judge_start(view)[0] is not ResourceState.ACTIVE:
                 # A start that is still under way must not interfere with the stop.
                 await place.host.runners.kill(place.name, epoch)
             await _ocf_actions.kill_running(place, epoch)
             limit = await self.stop_limit(place)
             # Without a record it was mounted by hand. After a failed start it may not be ours.
-            was_mounted = view.epoch is None or _judge(view)[0] is ResourceState.ACTIVE
+            was_mounted = view.epoch is None or judge_start(view)[0] is ResourceState.ACTIVE
             if self.agent.endswith(":Filesystem") and was_mounted:
                 await mounts.enter_async_context(
                     releasing_ocf_mount(place, self.parameters, limit, exclusive=self.one_writer)
@@ -753,7 +545,7 @@ class Ocf(PromotableType):
             refused = is_refusal(view.exit_code) and is_refusal(said.exit_code)
             if said.exit_code != SUCCESS and not refused:
                 told = explained(said.exit_code, said.output) if said.exit_code else said.reason
-                if self.runs not in PROMOTABLE or self.agent not in _ONLY_PROCESSES:
+                if self.runs not in PROMOTABLE or self.agent not in ONLY_PROCESSES:
                     raise ResourceError(f"the OCF agent could not stop the resource: {told}")
                 await self._kill(place, epoch, f"the OCF agent could not stop it: {told}")
             while is_running(await self._ask(place)):
@@ -778,50 +570,12 @@ class Ocf(PromotableType):
         # A database that was started by hand may not be tracked, as after a step of the clock.
         settings = await self._settings(place)
         folder = (settings.get("datadir") or settings.get("pgdata") or "").rstrip("/")
-        pid = (await _read(place, f"{folder}/postmaster.pid")).partition("\n")[0] if folder else ""
-        command = await _read(place, f"/proc/{pid}/cmdline") if pid.isdecimal() else ""
+        pid = (
+            (await read_text(place, f"{folder}/postmaster.pid")).partition("\n")[0]
+            if folder
+            else ""
+        )
+        command = await read_text(place, f"/proc/{pid}/cmdline") if pid.isdecimal() else ""
         if command.partition("\0")[0].endswith(("postgres", "postmaster")):
             raise ResourceError(f"{reason}; its process {pid} is still running")
         place.events.emit("resource_killed", group=place.group, resource=place.name, reason=reason)
-
-
-async def _read(place: Place, path: str) -> str:
-    """Return a file's text, or "" for one that is missing or binary."""
-    try:
-        return await place.host.daemons.read(path) or ""
-    except (HostError, UnicodeDecodeError):
-        return ""
-
-
-async def _until_ended(place: Place) -> None:
-    """Wait until the OCF agent's `start` action has finished."""
-    runners = place.host.runners
-    while (await runners.observe(place.name)).state is RunnerState.RUNNING:
-        await runners.changed(place.name, RunnerState.RUNNING)
-
-
-def _seen(heard: Heard) -> Observation:
-    state = ResourceState.ACTIVE if heard.runs else ResourceState.FAILED
-    return Observation(state, heard.reason, heard.epoch)
-
-
-def _judge(view: RunnerView) -> tuple[ResourceState, str]:
-    """Return the resource's state and its reason, derived from the record of its start."""
-    match view.state:
-        case RunnerState.ABSENT:
-            return ResourceState.INACTIVE, ""
-        case RunnerState.RUNNING:
-            return ResourceState.PARTIAL, "the resource is still starting"
-        case RunnerState.STOPPING:
-            return ResourceState.PARTIAL, "the resource is being stopped"
-        case RunnerState.EXITED if view.exit_code == SUCCESS:
-            return ResourceState.ACTIVE, ""
-        case RunnerState.EXITED:
-            return ResourceState.FAILED, f"its start: {explained(view.exit_code, '')}"
-        case _ if view.left is None:
-            return (
-                ResourceState.UNKNOWN,
-                "the supervisor died, and the remaining processes cannot be listed",
-            )
-        case _:
-            return ResourceState.FAILED, "the supervisor died before the start ended"
