@@ -161,6 +161,11 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
         return False
 
     @property
+    def elects_among_replicas(self) -> bool:
+        """Return whether only the running replicas can tell which has a lost primary's commits."""
+        return False
+
+    @property
     def why_type_is_unusable(self) -> str:
         """Return why this agent has only a placeholder for the resource's type, or ""."""
         return ""

@@ -221,9 +221,24 @@ def _require_accepted_loss(call: Call) -> None:
         raise Failure(text, ExitCode.REFUSED)
 
 
+def _require_chosen_replica(call: Call) -> None:
+    if call.action.to is None:
+        raise UsageError("name the server whose replica is to be promoted with --to")
+    _require_accepted_loss(call)
+
+
 VERBS: Mapping[str, Verb] = {
     "move": Verb(("group",), ("to", "force", "preempt"), OperationKind.MOVE),
     "start": Verb(("group", "resource"), ("to", "preempt"), OperationKind.START),
+    "force-start": Verb(
+        ("group",),
+        ("to", "acceptDataLoss"),
+        OperationKind.START,
+        fields=lambda _: {"accepts_data_loss": True},
+        guard=_require_chosen_replica,
+        needs_password=True,
+        needs_admin=True,
+    ),
     "stop": Verb(("group", "resource"), ("preempt",), OperationKind.STOP),
     "clear": Verb(("group", "server"), kind=OperationKind.CLEAR),
     "cancel": Verb(("operation",), kind=OperationKind.CANCEL, plan=_plan_cancel),

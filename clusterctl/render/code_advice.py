@@ -54,6 +54,8 @@ _BY_PAGE = {
             "Choose a value of `runs` that the type and the agent support, give each resource with "
             "roles its own group, and let instances depend only on instances."
         ),
+        "E0211": "Keep the resource's name. Its group can be renamed.",
+        "W0648": "Remove the parameter, unless availability matters more than the last commits.",
         "W0647": "Set `runs: primary-replica`, unless you want one instance and no replication.",
     },
     "guides/monitors.md": {

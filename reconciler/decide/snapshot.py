@@ -82,6 +82,7 @@ class Cloned:
     resources: tuple[str, ...]
     promotable: str = ""
     one_primary: bool = False
+    elects_among_replicas: bool = False
 
 
 @dataclass(frozen=True)

@@ -79,7 +79,7 @@ class CrmTools:
         snapshot = self._state.snapshot()
         if snapshot is None:
             return _not_now(call, "this server has not read the cluster's specs yet")
-        if not may_only_score_itself(snapshot, call.resource):
+        if not self._only_scores_itself(snapshot, call.resource):
             self._ignored.pop(call.resource, None)
         found = answer(call, self._view(snapshot, call.resource))
         if found.change is not None and self._ignores(snapshot, call.resource, found.change):
@@ -94,13 +94,16 @@ class CrmTools:
             return _not_now(call, problem)
         return found
 
+    def _only_scores_itself(self, snapshot: Snapshot, resource: str) -> bool:
+        return resource in self._state.possible_rivals or may_only_score_itself(snapshot, resource)
+
     def _ignores(self, snapshot: Snapshot, resource: str, change: Change) -> bool:
         """Keep a score that the caller must not set on this server, for the caller to read back.
 
         A refusal would make agents retry without end, and so delay the demotion.
         """
         is_foreign = change.where != snapshot.me and change.name == f"master-{resource}"
-        if not is_foreign or not may_only_score_itself(snapshot, resource):
+        if not is_foreign or not self._only_scores_itself(snapshot, resource):
             return False
         self._ignored.setdefault(resource, {})[change.where] = change
         return True

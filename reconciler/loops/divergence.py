@@ -7,6 +7,7 @@ timeline. It is marked until its agent scores it again as the replica of another
 from reconciler.crm_tools.commands import Change
 from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles import instances
+from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.crm_tools import store_change
 from reconciler.loops.state import AgentState
@@ -20,9 +21,28 @@ class Divergence:
         self._unwritten: list[Change] = []
         self._is_rival = False
 
+    @property
+    def is_possible(self) -> bool:
+        """Return whether a primary has run elsewhere since a monitor last reported a replica here.
+
+        The primary may die before this server's next monitor has noticed a promotion by hand.
+        """
+        return self._resource in self._state.possible_rivals
+
+    def has_rival(self, snapshot: Snapshot | None) -> bool:
+        """Return whether a promotion now would rival a primary. A pause permits switchovers."""
+        if snapshot is None:
+            return self.is_possible
+        is_paused = pause_of_group(snapshot, self._group) is not None
+        return not is_paused and instances.may_rival_a_primary(snapshot, self._group)
+
+    def set_possible(self, *, is_possible: bool) -> None:
+        rivals = self._state.possible_rivals
+        (rivals.add if is_possible else rivals.discard)(self._resource)
+
     async def note_promotion(self, snapshot: Snapshot) -> None:
         """Note a promotion by hand. Without another primary it is the operator's choice of data."""
-        self._is_rival = instances.may_rival_a_primary(snapshot, self._group)
+        self._is_rival = self.is_possible or instances.may_rival_a_primary(snapshot, self._group)
         self._unwritten = [self._mark("true" if self._is_rival else None)]
         await self._write(snapshot)
 

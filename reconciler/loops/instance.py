@@ -9,11 +9,15 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 
+from reconciler.crm_tools.commands import Change
 from reconciler.decide.local.elsewhere import has_run
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records.roles import InstanceRole, Intent, Stage
 from reconciler.decide.roles.changes import Notice
+from reconciler.decide.roles.election import stale_scores
 from reconciler.decide.roles.instances import (
+    follows_a_primary,
+    has_live_owner,
     hides_primary,
     primaries,
     role_of,
@@ -23,6 +27,7 @@ from reconciler.decide.roles.instances import (
 from reconciler.decide.servers.membership import session_proven
 from reconciler.decide.servers.pause import pause_of_group, pause_revision
 from reconciler.decide.snapshot import Snapshot
+from reconciler.loops.crm_tools import store_change
 from reconciler.loops.divergence import Divergence
 from reconciler.loops.role_changes import RoleChanges, Step
 from reconciler.loops.state import AgentState
@@ -59,7 +64,7 @@ class Instance:
         self.turn, self._busy = asyncio.Lock(), asyncio.Lock()
         self.changes = RoleChanges(state, self.group, lambda: self.role, self._notify)
         self._divergence = Divergence(state, self.group, self.name)
-        self._may_be_promoting = False
+        self._may_be_promoting = self.has_followed = False
         self._news = asyncio.Event()
         self._checked_at = self._joined_at = float("-inf")
 
@@ -76,6 +81,7 @@ class Instance:
             return
         self.was_primary = role.is_primary or (self.was_primary and not role.is_running)
         self.role = role
+        self.has_followed = False
         self._tell()
 
     def restart(self, reason: str, *, failed: bool) -> None:
@@ -91,10 +97,32 @@ class Instance:
         async with self._busy:
             # Agents take a monitor without an interval for a probe, which may reset their score.
             is_started = permit is not None or self.permit is not None
+            had_rival = self._divergence.has_rival(self._state.snapshot())
             role = await self.driver.check_role(permit or self._always(), periodic=is_started)
+            if role is InstanceRole.REPLICA:
+                self._divergence.set_possible(is_possible=had_rival)
+            elif role is InstanceRole.PRIMARY and self.may_have_diverged:
+                await self._mark_diverged()  # before the role is reported, and wins a grant
             self._checked_at = self._state.clock.now() if permit else float("-inf")
             self.set_role(role)
         return role
+
+    @property
+    def may_have_diverged(self) -> bool:
+        return self._divergence.is_possible
+
+    async def _mark_diverged(self) -> None:
+        if (snapshot := self._state.snapshot()) is not None:
+            await self._divergence.note_promotion(snapshot)
+
+    async def depose(self, snapshot: Snapshot) -> None:
+        """Demote a primary that was promoted by hand, with `turn` held. Raises `ResourceError`."""
+        self._state.events.emit("unowned_primary_found", group=self.group, resource=self.name)
+        await self._divergence.note_promotion(snapshot)
+        # Not `end_role`: its monitor action would score the instance as a primary again.
+        drop_score = partial(self._divergence.drop_score, snapshot)
+        if not await self.demote(Intent(demote=(self._state.me,)), drop_score):
+            await self._stop_as_primary()
 
     # -- steps ----------------------------------------------------------------------------------
 
@@ -269,6 +297,7 @@ class Instance:
                 continue
             if (snapshot := self._state.snapshot()) is None:
                 continue
+            self._note_primary(snapshot)
             is_led = bool(primaries(snapshot, self.group)) or self.changes.is_under_way
             is_led = is_led and not self._awaits_scores(snapshot, every_s)
             if self.resource.spec.runs == ALL_PRIMARY:  # a replica gets its score in the monitor
@@ -285,6 +314,18 @@ class Instance:
                 async with self.turn:
                     with suppress(PermitExpired):
                         await self._correct(snapshot, permit, holds_role=holds_role())
+
+    def _note_primary(self, snapshot: Snapshot) -> None:
+        if self.role is not InstanceRole.REPLICA:
+            return
+        if self._divergence.has_rival(snapshot):
+            self._divergence.set_possible(is_possible=True)
+        elif pause_of_group(snapshot, self.group) is not None:
+            self._divergence.set_possible(is_possible=False)
+        if not self.has_followed and has_live_owner(snapshot, self.group):
+            self.has_followed = follows_a_primary(snapshot, self.group)
+            if self.has_followed:
+                self._tell()
 
     def _awaits_scores(self, snapshot: Snapshot, every_s: float) -> bool:
         """Return whether this new primary has no successor yet, for at most one monitor interval.
@@ -306,14 +347,12 @@ class Instance:
                 elif points is not None and points < 0 and is_primary:
                     await self.end_role(Intent(demote=(me,)))
             elif is_primary and not holds_role and _is_usurped(snapshot, self.group, self.name):
-                self._state.events.emit(
-                    "unowned_primary_found", group=self.group, resource=self.name
-                )
-                await self._divergence.note_promotion(snapshot)
-                # Not `end_role`: its monitor action would score the instance as a primary again.
-                drop_score = partial(self._divergence.drop_score, snapshot)
-                if not await self.demote(Intent(demote=(me,)), drop_score):
-                    await self._stop_as_primary()
+                await self.depose(snapshot)
+            elif is_primary and holds_role:
+                for server in stale_scores(snapshot, self.group):
+                    gone = Change(server, f"master-{self.name}", None, kept=True)
+                    await store_change(self._state, snapshot, self.name, gone)
+                await self._divergence.review(snapshot, self.role)
             else:
                 await self._divergence.review(snapshot, self.role)
         except ResourceError as error:

@@ -266,12 +266,25 @@ class ResourceSlot:
         spec, state = self.resource.spec, self.state.value
         times = (self.since_wall, self.start_ms, self.stop_ms)
         counts = self.restarts, self.repairs
-        return (self.name, spec.type, state, self.reason, *times, *counts, self._role)
+        return (
+            self.name,
+            spec.type,
+            state,
+            self.reason,
+            *times,
+            *counts,
+            self._role,
+            self._followed,
+        )
 
     @property
     def _role(self) -> str | None:
         role: InstanceRole | None = getattr(self.driver, "role", None)
         return role.value if role else None
+
+    @property
+    def _followed(self) -> bool | None:
+        return getattr(self.driver, "has_followed", False) or None
 
     def status(self) -> ResourceStatus:
         return ResourceStatus(
@@ -285,6 +298,7 @@ class ResourceSlot:
             restarts=self.restarts,
             repairs=self.repairs,
             role=self._role,
+            has_followed=self._followed,
         )
 
     def _note(self, state: ResourceState, reason: str) -> None:

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from reconciler.decide.ownership.departures import heads_for, in_transit
 from reconciler.decide.records.roles import InstanceRole, Intent
-from reconciler.decide.roles.instances import primaries, why_unpromotable
+from reconciler.decide.roles.instances import DIVERGED, primaries, why_unpromotable
 from reconciler.first_of import first_of
 from reconciler.loops.instance import Instance
 from reconciler.loops.state import AgentState
@@ -67,6 +67,10 @@ class InstanceDriver(_NoMigration):
     @property
     def role(self) -> InstanceRole:
         return self._instance.role
+
+    @property
+    def has_followed(self) -> bool:
+        return self._instance.has_followed
 
     async def observe(self) -> Observation:
         instance, found = self._instance, await self._driver.observe()
@@ -202,6 +206,8 @@ class RoleDriver(_NoMigration):
         role = instance.role if instance else InstanceRole.STOPPED
         if role is InstanceRole.UNKNOWN:
             return Observation(ResourceState.UNKNOWN, "the monitor has not reported a role")
+        if role is InstanceRole.PRIMARY and instance is not None and instance.may_have_diverged:
+            return Observation(ResourceState.PARTIAL, DIVERGED)
         if role is InstanceRole.PRIMARY:
             return Observation(ResourceState.ACTIVE)
         if self._is_promoted or role is InstanceRole.FAILED_PRIMARY:
@@ -234,9 +240,16 @@ class RoleDriver(_NoMigration):
         async with instance.turn:
             if (own := instance.permit) is None or (snapshot := self._state.snapshot()) is None:
                 return "the instance to start"
-            is_primary = instance.role is InstanceRole.PRIMARY
             others = [name for name in primaries(snapshot, self._group) if name != snapshot.me]
-            if others and not is_primary:
+            if instance.may_have_diverged and not others:
+                if await instance.check() is InstanceRole.PRIMARY:
+                    await instance.depose(snapshot)
+                    raise ResourceError(DIVERGED, retry=False)
+                if instance.may_have_diverged:
+                    return "the monitor to report a replica"
+                snapshot = self._state.snapshot() or snapshot  # the monitor may change the score
+            is_primary = instance.role is InstanceRole.PRIMARY
+            if others and (not is_primary or instance.may_have_diverged):
                 return f"the instance on {others[0]} to be demoted"
             if not is_primary and why_unpromotable(snapshot, self._group, snapshot.me):
                 return "a promotion score"

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from reconciler.decide.actions import Want
 from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles.derived import RoleSpec
+from reconciler.decide.roles.instances import primaries
 from reconciler.decide.servers.pause import pause_revision
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.act import wait_for
@@ -111,9 +112,13 @@ class Roles:
     def siblings(self, resource: Resource) -> Siblings:
         specs, group = self._state.specs, plain_name(resource.spec.group)
         instance = self._instances.get((group, plain_name(resource.metadata.name)))
-        return Siblings(
-            specs.servers_of(group) if specs else (), instance.notice if instance else None
-        )
+
+        def has_primary() -> bool:
+            snapshot = self._state.snapshot()
+            return snapshot is not None and bool(set(primaries(snapshot, group)) - {snapshot.me})
+
+        servers = specs.servers_of(group) if specs else ()
+        return Siblings(servers, instance.notice if instance else None, has_primary)
 
     def fail(self, name: str, reason: str) -> bool:
         """Have the instance of a resource restarted as failed. Return whether there is one."""

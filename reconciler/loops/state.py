@@ -132,6 +132,7 @@ class AgentState:
         self.readiness: ServerReadiness | None = None
         self.links: LinkReport | None = None
         self.strays: StrayReport | None = None
+        self.possible_rivals: set[str] = set()  # see `loops.divergence`
         self.failovers: dict[str, FailoverReport] = {}
         self.local_fences: dict[str, LocalFence] = {}
         self.local_probes: dict[str, LocalProbe] = {}

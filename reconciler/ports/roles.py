@@ -26,6 +26,8 @@ class Siblings:
 
     servers: tuple[str, ...] = ()
     notice: Notice | None = None
+    has_primary: Callable[[], bool] = bool
+    """Returns whether another server reports a primary."""
 
 
 @runtime_checkable

@@ -144,6 +144,10 @@ class OcfFields(PromotableType):
             {"portals", "nfs_ip"} & {*self.parameters}
         )
 
+    @property
+    def elects_among_replicas(self) -> bool:
+        return self.agent == "heartbeat:pgsqlms"
+
     def why_only_once(self) -> str:
         is_remote = self.agent.endswith(":Filesystem") and bool(ocf_mount(self.parameters)[1])
         if self.level <= StartLevel.DISK and not is_remote:

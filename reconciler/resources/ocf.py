@@ -21,7 +21,7 @@ from reconciler.ports.processes import Footprint
 from reconciler.ports.resource_agents import ROOT, AgentCall, Heard
 from reconciler.ports.roles import OnStart, RoleTiming
 from reconciler.ports.strays import Stray
-from reconciler.resources import _ocf_actions
+from reconciler.resources import _ocf_actions, _ocf_data
 from reconciler.resources._checks import refuse_newer
 from reconciler.resources._elsewhere import see_it_nowhere_else
 from reconciler.resources._footprint import gaps, of_agent, of_scripts
@@ -55,7 +55,7 @@ from reconciler.resources._stopping import (
 )
 from reconciler.resources._strays import hidden_mount
 from reconciler.resources._wrappers import Launch
-from specs.instances import PROMOTABLE, plain_name
+from specs.instances import ONCE, PROMOTABLE, plain_name
 from specs.resource import ResourceSpec
 
 TIMEOUT_S = 20.0
@@ -63,6 +63,8 @@ TIMEOUT_S = 20.0
 
 MONITOR_EVERY_S = 10.0
 MIN_INTERVAL_S = 1.0
+FIRST_MONITOR_S = 3.0
+"""An instance is first checked within this time, before a rolling restart reaches the next one."""
 
 OWN_SHARE = 0.8
 """Fraction of `stopTimeout` for the agent's stop action.
@@ -155,6 +157,8 @@ class Ocf(OcfFields):
                 found += replace(users, lacks=())  # `validate-all` reports a missing one
         if not found.lacks and await self._runs_unmanaged(place):
             return replace(found, runs=True)
+        if not found.lacks and (risk := await self._data_at_risk(place)):
+            return found + StartCheck((Lack(code=LackCode.OTHER, name=self.agent, detail=risk),))
         if found.lacks or not self.check_parameters:
             return found
         return found + await self._validation(place)
@@ -319,6 +323,8 @@ class Ocf(OcfFields):
         every = self.monitor_interval or await self._interval(place)
         # The monitors of many resources that started together are spread over the interval.
         pause = every * (zlib.crc32(place.name.encode()) % 1000 + 1) / 1000
+        if self.runs != ONCE:
+            pause = min(pause, FIRST_MONITOR_S)
         while True:
             await place.clock.sleep(pause)
             pause = every
@@ -409,15 +415,37 @@ class Ocf(OcfFields):
     async def run_action(
         self, place: Place, action: str, permit: Permit, on_start: OnStart = None
     ) -> None:
+        if action == "promote" and self.agent == _ocf_data.GALERA:
+            await self._protect_data(place)
         own = self.promote_timeout if action != "notify" else None
         call = self._call(place, action, own or await self._advised(place, action))
         await _ocf_actions.run_supervised(place, call, permit, on_start)
 
     async def _first_action(self, place: Place) -> str:
         """Return `start`, or an action without effect if a primary runs that has to be kept."""
-        if self.runs in PROMOTABLE and role_in(await self._ask(place)) is InstanceRole.PRIMARY:
-            return "meta-data"
-        return "start"
+        if self.runs not in PROMOTABLE:
+            return "start"
+        if not (role := role_in(await self._ask(place))).is_running:
+            await self._protect_data(place)
+        if self.agent == _ocf_data.REDIS:
+            await _ocf_data.mark_redis(place, await self._settings(place))
+        return "meta-data" if role is InstanceRole.PRIMARY else "start"
+
+    async def _data_at_risk(self, place: Place) -> str:
+        """Explain which existing data this server would lose as a replica; "" if none."""
+        if self.runs not in PROMOTABLE or self.agent not in (_ocf_data.GALERA, _ocf_data.REDIS):
+            return ""
+        settings = await self._settings(place)
+        try:
+            if self.agent == _ocf_data.GALERA:
+                return await _ocf_data.why_galera_must_not_join(place, settings)
+            return await _ocf_data.why_redis_must_not_start(place, settings)
+        except HostError as error:
+            return f"its existing data cannot be checked: {error}"
+
+    async def _protect_data(self, place: Place) -> None:
+        if risk := await self._data_at_risk(place):
+            raise ResourceError(risk, retry=False)
 
     # -- start ---------------------------------------------------------------------------------
 

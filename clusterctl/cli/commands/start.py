@@ -18,12 +18,25 @@ from clusterctl.client.exit_codes import ExitCode
 @click.command(cls=ClusterCommand)
 @click.argument("ref", type=OBJECT, metavar="[KIND/]NAME")
 @click.option("--to", type=SERVER, metavar="SERVER", help="Server to start on (groups only).")
+@click.option(
+    "--accept-data-loss",
+    is_flag=True,
+    help="With --to: promote a replica although it may lack the last commits of a lost primary.",
+)
 @preempt_option
 @operation_options
 @click.pass_obj
 def command(
-    cli: CliContext, ref: str, to: str | None, preempt: bool, options: OperationOptions
+    cli: CliContext,
+    ref: str,
+    to: str | None,
+    accept_data_loss: bool,
+    preempt: bool,
+    options: OperationOptions,
 ) -> ExitCode:
     """Start a group or a single resource."""
     found = object_of(cli, ref, ("Group", "Resource"))
-    return act(cli, "start", found, options, to=to or None, preempt=preempt)
+    verb = "force-start" if accept_data_loss else "start"
+    return act(
+        cli, verb, found, options, to=to or None, preempt=preempt, accept_data_loss=accept_data_loss
+    )

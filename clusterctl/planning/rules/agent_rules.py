@@ -25,6 +25,7 @@ _ALWAYS_KNOWN = ("trace_ra", "trace_dir", "trace_file")
 """Parameters that all agents in Debian's package accept, although none declares them."""
 
 _TRUTHS = ("yes", "true", "1", "on", "no", "false", "0", "off")
+_KEYED_BY_NAME = ("heartbeat:pgsqlms", "heartbeat:pgsql")
 _SECRET = re.compile(r"(^|_)(pass|passwd|password|passphrase|secret|token|pwd)$")
 
 
@@ -50,6 +51,7 @@ async def check_agents(
         servers = specs.eligible_servers(spec.group)
         said = {server: answers[server] for server in servers if server in answers}
         found += _problems(item, spec, said)
+        found += _data_risks(item, spec, proposal)
     found = list(dict.fromkeys(found))
     found.sort(key=lambda p: (p.file, p.line, p.column, p.path, p.code, p.message))
     if errors := errors_of(found):
@@ -82,6 +84,33 @@ def _problems(
             yield from check_parameters(item, spec, metadata)
             yield from _times(item, spec, metadata)
             yield from _roles(item, spec, metadata)
+
+
+def _data_risks(item: LoadedObject, spec: Ocf, proposal: Proposal) -> Iterator[SpecProblem]:
+    if spec.runs not in PROMOTABLE:
+        return
+    is_on = str(spec.parameters.get("two_node_mode")).lower() in _TRUTHS[:4]
+    if spec.agent == "heartbeat:galera" and is_on:
+        text = (
+            "the survivor of two servers goes on alone even if it was not synchronised, and the "
+            "commits that only its peer has are then lost"
+        )
+        yield item.problem((*PARAMETERS, "two_node_mode"), text, "W0648", at="key")
+    if spec.agent not in _KEYED_BY_NAME or item.ref.name in proposal.old.resources:
+        return
+    for name, old in proposal.old.resources.items():
+        if name in proposal.new.resources or not isinstance(old.spec, Ocf):
+            continue
+        if old.spec.runs in PROMOTABLE and _database(old.spec) == _database(spec):
+            text = (
+                f"{spec.agent} records which replicas are current under the name {name}; under a "
+                f"new name it could promote an outdated one; keep the name {name}"
+            )
+            yield item.problem(("metadata", "name"), text, "E0211")
+
+
+def _database(spec: Ocf) -> tuple[str, str]:
+    return spec.agent, str(spec.parameters.get("pgdata", "")).rstrip("/")
 
 
 def _roles(item: LoadedObject, spec: Ocf, metadata: AgentMetadata) -> Iterator[SpecProblem]:

@@ -4,7 +4,7 @@ Every operation ends as done or failed, with a message.
 """
 
 from collections.abc import Iterable, Sequence, Set
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from reconciler.decide.actions import Advice, Effect, Write
 from reconciler.decide.keys import Keys
@@ -42,6 +42,7 @@ from reconciler.decide.records import (
 )
 from reconciler.decide.records.maintenance import CLUSTER
 from reconciler.decide.roles.derived import RoleSpec
+from reconciler.decide.roles.election import forced_start, why_election_is_unsafe
 from reconciler.decide.roles.instances import is_granted, needed_by
 from reconciler.decide.servers.agent_hold import hold_step
 from reconciler.decide.servers.drain import drain_result, in_procedure, plan_cordon, plan_undrain
@@ -224,6 +225,7 @@ def _refusal(
     places = places_of(snapshot)
     is_start = operation.kind is OperationKind.START
     placing = Placing(places=places, previous=owner, by_operator=True, instances=not is_start)
+    placing = replace(placing, accepts_data_loss=bool(operation.accepts_data_loss))
     found = candidates(snapshot, name, placing)
     if operation.kind is OperationKind.MOVE:
         found = tuple(_taking_along(snapshot, name, c, places) for c in found)
@@ -241,6 +243,8 @@ def _refusal(
     who = operation.to or "no other server"
     verb = "cannot" if operation.to else "can"
     text = f"{who} {verb} run group {name} ({said or 'the group lists no other server'})"
+    if not placing.accepts_data_loss and why_election_is_unsafe(snapshot, name) is not None:
+        return False, Advice(text, forced_start(name))
     if places.on.get(leader, operation.to) != operation.to:  # the leader chooses the server
         to = f" --to {operation.to}" if operation.to else ""
         return False, Advice(text, f"clusterctl move {leader}{to}")

@@ -43,6 +43,7 @@ from reconciler.decide.records import (
     Verdict,
     Wanted,
 )
+from reconciler.decide.roles.election import forced_start, why_election_is_unsafe
 from reconciler.decide.roles.instances import (
     has_one_primary,
     needed_by,
@@ -356,6 +357,9 @@ def _no_server(case: GroupCase, cause: Cause, found: tuple[Candidate, ...]) -> G
         if len(rivals := primaries(case.snapshot, case.name)) > 1:
             text = f"{' and '.join(rivals)} are primaries: demote or stop all but one by hand"
             reasons = (cause.text, text, *reasons[1:])
+        if (doubt := why_election_is_unsafe(case.snapshot, case.name)) is not None:
+            reasons = (cause.text, doubt, "compare the replicas, and start the most advanced one")
+            command, is_hint = forced_start(case.name), False
         if is_hint:  # the resource agent tells why it gives no score
             command = f"clusterctl logs group/{case.name}"
     if others := _kept_off(case):
@@ -391,6 +395,7 @@ def _choose(
         leaving=leaving,
         by_operator=operation is not None,
         failover=previous is not None,
+        accepts_data_loss=bool(operation and operation.accepts_data_loss),
     )
     found = candidates(snapshot, case.name, placing)
     # A move without a destination goes anywhere else, and stays only if nobody else can.

@@ -9,6 +9,7 @@ from reconciler.decide.ownership.selection import mismatches
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records import Candidate, Cause, Ownership, Phase
 from reconciler.decide.roles import instances
+from reconciler.decide.roles.election import why_election_is_unsafe
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import clock_time
 
@@ -57,6 +58,8 @@ def _is_electing(snapshot: Snapshot, group: str) -> bool:
     """Return whether instances run that a resource agent may still promote or give a score."""
     if instances.has_one_primary(snapshot, group) and len(instances.primaries(snapshot, group)) > 1:
         return False  # no score would help
+    if why_election_is_unsafe(snapshot, group) is not None:
+        return False
     return any(
         instances.role_of(snapshot, needed, server) == "replica"
         for needed in instances.needed_by(snapshot, group)

@@ -31,6 +31,7 @@ from reconciler.decide.ownership.relations import (
 from reconciler.decide.ownership.retry import recent_failures
 from reconciler.decide.ownership.selection import mismatches
 from reconciler.decide.records import Candidate, Failure, MonitorState
+from reconciler.decide.roles.election import lost_primary, why_election_is_unsafe
 from reconciler.decide.roles.instances import has_one_primary, ruled_out_by_instances, score
 from reconciler.decide.servers.agent_hold import hold_of
 from reconciler.decide.servers.drain import awaits_update, cordon_of, takes_back
@@ -99,7 +100,8 @@ class Placing:
     `failover` enables load balancing for the mode `dynamic`. `spotless` rejects servers with a
     faulty monitor. `again` means that the group has failed on all servers. Failures then exclude no
     server, and the server whose failure is oldest comes first. `instances` is False if the
-    group's instances are still to be started.
+    group's instances are still to be started. `accepts_data_loss` permits a replica that may lack
+    a lost primary's last commits.
     """
 
     planned: Owners | None = None
@@ -112,6 +114,7 @@ class Placing:
     spotless: bool = False
     again: bool = False
     instances: bool = True
+    accepts_data_loss: bool = False
 
 
 def server_group_of(snapshot: Snapshot, group: GroupSpec, server: str) -> str | None:
@@ -221,6 +224,8 @@ class _Choice:
         obstacle = obstacle or next(iter(mismatches(snapshot, group, server, "require")), None)
         if placing.instances:
             obstacle = obstacle or ruled_out_by_instances(snapshot, group, server)
+        if not placing.accepts_data_loss and server != lost_primary(snapshot, group):
+            obstacle = obstacle or why_election_is_unsafe(snapshot, group)
         obstacle = obstacle or would_lose(snapshot, group, server)
         obstacle = obstacle or _obstacle(snapshot, group, placing, server, planned, faulty)
         if obstacle is None and not asked and self._is_away(server):

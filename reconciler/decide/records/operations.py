@@ -65,6 +65,7 @@ class Operation(RequestedRecord):
     preempt: bool = False
     move_back: bool = False  # of a drain or its end, and of the move that follows from it
     even_unready: bool = False
+    accepts_data_loss: bool | None = None  # a start may promote a replica that lacks commits
     how: str = ""
     limit: int | None = None
     waits_since_wall: float = 0.0

@@ -69,7 +69,9 @@ def _cloned(members: list[Resource]) -> Cloned:
     first = next((one for one in members if one.spec.runs in PROMOTABLE), None)
     if first is None:
         return Cloned(names)
-    return Cloned(names, first.metadata.name, first.spec.runs == PRIMARY_REPLICA)
+    is_single = first.spec.runs == PRIMARY_REPLICA
+    elects = is_single and first.spec.elects_among_replicas
+    return Cloned(names, first.metadata.name, is_single, elects)
 
 
 def _on_the_owner(resource: Resource, cloned: Cloned) -> Resource | None:

@@ -63,9 +63,22 @@ def has_diverged(snapshot: Snapshot, group: str, server: str) -> bool:
     return mark in attributes_of(snapshot, server)
 
 
+def _is_disconnected(snapshot: Snapshot, group: str, server: str) -> bool:
+    """Return whether `heartbeat:pgsql` has let the primary go on without this replica.
+
+    It stores that first, and lowers the score later, but only if the server is online then.
+    """
+    cloned = snapshot.specs.cloned.get(group)
+    name = f"{cloned.promotable}-data-status" if cloned else ""
+    is_replica = role_of(snapshot, group, server) != InstanceRole.PRIMARY
+    return is_replica and attributes_of(snapshot, server).get(name) == "DISCONNECT"
+
+
 def why_unpromotable(snapshot: Snapshot, group: str, server: str) -> str | None:
     if has_diverged(snapshot, group, server):
         return DIVERGED
+    if _is_disconnected(snapshot, group, server):
+        return "its resource agent has marked its data as outdated (DISCONNECT)"
     if (found := score(snapshot, group, server)) is None:
         return "the resource agent has given it no promotion score"
     return f"its promotion score is {found:g}" if found < 0 else None
@@ -339,6 +352,7 @@ def ruled_out_by_instances(snapshot: Snapshot, group: str, server: str) -> str |
     if (
         role_of(snapshot, group, server) == InstanceRole.PRIMARY
         and score(snapshot, group, server) is None
+        and not has_diverged(snapshot, group, server)
     ):
         return None  # it ran before the cluster managed it
     return why_unpromotable(snapshot, group, server)

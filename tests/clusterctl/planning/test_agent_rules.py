@@ -34,6 +34,14 @@ SHARE = AgentMetadata(
         AgentAction(name="monitor", timeout_s=30.0, interval_s=60.0, depth=10),
     ),
 )
+DATABASES = {
+    f"heartbeat:{name}": AgentMetadata(
+        name=name,
+        parameters=(AgentParameter(name="pgdata"), AgentParameter(name="two_node_mode")),
+        actions=(AgentAction(name="promote"), AgentAction(name="demote")),
+    )
+    for name in ("pgsql", "pgsqlms", "galera", "redis")
+}
 
 
 def spec(more: str, agent: str = "heartbeat:share") -> str:
@@ -52,8 +60,8 @@ spec:
 def servers(cluster: FakeCluster) -> FakeCluster:
     """n1 and n2 have the agent `share`, n3 has none."""
     installed: dict[str, Mapping[str, AgentMetadata]] = {
-        "n1": {"heartbeat:share": SHARE},
-        "n2": {"heartbeat:share": SHARE},
+        "n1": {"heartbeat:share": SHARE, **DATABASES},
+        "n2": {"heartbeat:share": SHARE, **DATABASES},
         "n3": {},
     }
 
@@ -153,3 +161,40 @@ def test_an_agent_is_explained_by_the_servers(servers: FakeCluster) -> None:
     assert (wrong.code, "did you mean 'port'?" in wrong.err) == (2, True)
     missing = servers.run("explain", "resource/ocf:heartbeat:none")
     assert (missing.code, "no server has this OCF agent" in missing.err) == (2, True)
+
+
+@pytest.mark.parametrize(
+    ("agent", "pgdata", "is_refused"),
+    [
+        ("pgsql", "/srv/pg/", True),
+        ("pgsqlms", "/srv/pg", True),
+        ("pgsqlms", "/srv/another", False),
+        ("redis", "/srv/pg", False),
+    ],
+)
+def test_a_replicated_postgresql_keeps_its_name(
+    servers: FakeCluster, agent: str, pgdata: str, is_refused: bool
+) -> None:
+    text = spec("  runs: primary-replica\n  parameters: {pgdata: /srv/pg}", f"heartbeat:{agent}")
+    options = ("--source", "db", "--prune", "--yes", "--no-wait")
+    assert servers.run("apply", "-f", servers.file("db.yaml", text), *options).code == 0
+    renamed = text.replace("name: share", "name: db").replace("/srv/pg", pgdata)
+    result = servers.run("apply", "-f", servers.file("db.yaml", renamed), *options)
+    assert ("keep the name share [E0211]" in result.err) == is_refused, result.err
+
+
+@pytest.mark.parametrize(("value", "warns"), [("true", True), ("false", False)])
+def test_galera_warns_of_two_node_mode(servers: FakeCluster, value: str, warns: bool) -> None:
+    more = f"  runs: all-primary\n  parameters: {{two_node_mode: {value}}}"
+    path = servers.file("db.yaml", spec(more, "heartbeat:galera"))
+    assert ("[W0648]" in servers.run("apply", "-f", path, "--no-wait").err) == warns
+
+
+def test_an_agent_with_roles_that_is_never_promoted_is_warned_of(servers: FakeCluster) -> None:
+    code, told = applied(servers, "", "heartbeat:redis")
+    assert (code, "is never promoted" in told) == (0, True)
+
+
+def test_an_agent_without_roles_cannot_be_promoted(servers: FakeCluster) -> None:
+    code, told = applied(servers, "  runs: primary-replica\n  parameters: {directory: /srv}")
+    assert (code, "has no actions promote and demote" in told) == (2, True)

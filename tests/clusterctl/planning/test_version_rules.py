@@ -107,6 +107,7 @@ DISK = "group: web, type: mirror-disk, device: /dev/vg0/data, size: 64MiB"
         ("Resource", f"{OCF}, runs: once", "field runs"),
         ("Resource", f"{OCF}, promoteTimeout: 9s, runs: all-primary", "field promoteTimeout"),
         ("Resource", f"{DISK}, fileSystem: none", "fileSystem: none"),
+        ("Resource", f"{OCF}, notify: false", "field notify"),
         ("Group", "placement: [{attribute: pingd}]", "field placement"),
         ("Group", "with: [{group: web, whenStopped: stop}]", "field with.whenStopped"),
         ("Group", "after: [{group: web, whenStopped: stop}]", "field after.whenStopped"),

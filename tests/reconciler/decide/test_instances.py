@@ -11,8 +11,10 @@ from reconciler.decide.roles.instances import (
     hides_primary,
     may_rival_a_primary,
     next_to_restart,
+    ruled_out_by_instances,
     why_no_restart,
     why_unhealthy,
+    why_unpromotable,
 )
 from reconciler.decide.roles.tools import instance_roles, right_to_write
 from reconciler.decide.snapshot import Cloned
@@ -213,3 +215,14 @@ def test_a_first_promotion_names_the_server_that_it_waits_for(is_lost: bool) -> 
     snapshot = (scene.no_session("n3") if is_lost else report(scene, "n3", "unknown")).snapshot()
     assert "waits until n3 reports" in (why_unhealthy(snapshot, "web", "n2") or "")
     assert hides_primary(report(scene, "n1", "primary").snapshot(), "web") is None
+
+
+def test_a_replica_that_pgsql_has_disconnected_is_not_promoted_whatever_its_score() -> None:
+    scene = attributes(replicas(), "n1", {"master-pg": "100", "pg-data-status": "DISCONNECT"})
+    assert "DISCONNECT" in why_unpromotable(scene.snapshot(), "web", "n1")
+    assert why_unpromotable(scene.snapshot(), "web", "n2") is None
+
+
+def test_a_primary_that_is_being_deposed_is_not_taken_for_one_to_adopt() -> None:
+    scene = attributes(report(replicas(), "n1", "primary"), "n1", {"diverged-pg": "true"})
+    assert "promoted by hand" in ruled_out_by_instances(scene.snapshot(), "web", "n1")

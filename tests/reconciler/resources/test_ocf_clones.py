@@ -1,12 +1,18 @@
 """What an OCF agent is told about its other instances, and how its monitor's answer is read."""
 
+import asyncio
+
 import pytest
 
 from reconciler.decide.records.roles import InstanceRole, Intent, Stage
 from reconciler.decide.roles.changes import Notice
+from reconciler.ports.driver import ResourceState
 from reconciler.ports.probes import Sample
 from reconciler.ports.roles import Siblings
 from reconciler.resources._ocf_clones import clone_variables, role_in
+from tests.support.resources.memory_host import MemoryHost
+from tests.support.resources.ocf_setup import TEXT
+from tests.support.resources.places import driver_of, permit, resource_from
 
 SERVERS = ("n1", "n2", "n3")
 SWITCHOVER = Intent(demote=("n1",), promote=("n2",))
@@ -90,3 +96,17 @@ def test_a_failed_instance_is_active_only_in_the_change_that_handles_it() -> Non
 )
 def test_the_monitors_exit_code_is_the_role(code: int | None, role: str) -> None:
     assert role_in(Sample(code == 0, exit_code=code)).value == role
+
+
+async def test_an_instance_is_checked_soon_after_its_start(monkeypatch) -> None:
+    """Otherwise a rolling restart would reach all instances before one is seen to fail."""
+    monkeypatch.setattr("reconciler.resources.ocf.FIRST_MONITOR_S", 0.01)
+    host = MemoryHost()
+    driver = driver_of(resource_from(TEXT), host, runs="everywhere", monitor_interval=86400.0)
+    await driver.activate(permit())
+    host.agents.answers["monitor"] = Sample(False, "exit code 7", "", 7)
+    async with asyncio.timeout(30):
+        while (await driver.observe()).state is not ResourceState.FAILED:
+            await driver.changed()
+    assert "not running" in (await driver.observe()).reason
+    await driver.close()

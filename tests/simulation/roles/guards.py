@@ -13,7 +13,7 @@ from reconciler.loops import group_slots, instance, role_drivers
 from reconciler.loops.roles import Roles
 from reconciler.loops.start_order import levels
 from reconciler.ports.driver import Observation, ResourceState
-from tests.simulation.roles import failures, operations
+from tests.simulation.roles import elections, failures, operations
 from tests.simulation.roles.steps import ROLES
 from tests.support.simulator.pulse import SimPeers
 
@@ -83,6 +83,16 @@ def no_exclusion_of_a_diverged_replica(patch: Patch) -> None:
     patch.setattr("reconciler.decide.roles.changes.has_diverged", lambda *_: False)
 
 
+def no_monitor_before_a_promotion(patch: Patch) -> None:
+    """A replica is checked for a promotion by hand right before it takes over."""
+    patch.setattr("reconciler.loops.divergence.Divergence.is_possible", False)
+
+
+def no_doubt_about_an_election(patch: Patch) -> None:
+    """With PAF, a lost primary is replaced only if its replicas have all kept running."""
+    patch.setattr("reconciler.decide.roles.election._elects", lambda *_: False)
+
+
 def no_wait_for_starting_replicas(patch: Patch) -> None:
     """After the loss of a primary, the grant waits for the replicas that are starting."""
     patch.setattr("reconciler.decide.ownership.grant.has_one_primary", lambda *_: False)
@@ -142,6 +152,12 @@ GUARDS = (
     (no_demotion_of_a_usurper, failures.replica_is_promoted_by_hand, ROLES),
     (no_protection_of_scores, failures.replica_promoted_by_hand_gives_scores, ROLES),
     (no_exclusion_of_a_diverged_replica, failures.replica_promoted_by_hand_is_not_elected, ROLES),
+    (no_monitor_before_a_promotion, elections.destination_was_promoted_by_hand, ROLES),
+    (
+        no_doubt_about_an_election,
+        elections.replica_has_restarted_since_the_loss,
+        elections.ELECTING,
+    ),
     (no_wait_for_starting_replicas, failures.all_lose_power_and_the_primary_stays_off, ROLES),
     (no_adoption_of_a_primary, failures.running_primary_is_adopted, ROLES),
     (no_compare_of_scores, failures.score_falls_while_the_grant_travels, ROLES),

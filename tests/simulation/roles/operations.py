@@ -154,6 +154,29 @@ async def switchover_by_hand_just_before_the_resume(cluster: SimCluster) -> None
     await reach(cluster, "PRR", "n1")
 
 
+async def resume_waits_for_a_definite_role(cluster: SimCluster) -> None:
+    """A monitor action without a result could hide a replica that was promoted by hand."""
+    await begin(cluster)
+    key, pause = cluster.keys.pause(pause_name("group/a")), Pause(target="group/a", for_s=600.0)
+
+    def is_confirmed() -> bool:
+        loops, stored = cluster.agents["n2"], cluster.world.state.get(key)
+        checked = loops.roles.checks_in_pause(loops.state.snapshot())
+        return stored is not None and checked == [stored.mod_revision]
+
+    cluster.store(key, pause.to_bytes())
+    await until(cluster, is_confirmed, "n2 confirms the pause")
+    cluster.world.database.unanswered.add("n2")
+    await asyncio.sleep(0.5)
+    cluster.store(key, pause.to_bytes())
+    await asyncio.sleep(0.5)
+    expect(not is_confirmed(), "n2 has not confirmed the rewritten pause")
+    await stays(cluster, is_confirmed, "its confirmation", 10.0)
+    cluster.world.database.unanswered.clear()
+    await until(cluster, is_confirmed, "n2 confirms it")
+    cluster.remove(key)
+
+
 async def rolling_restart(cluster: SimCluster) -> None:
     """One instance at a time, the owner's last."""
     await begin(cluster)
@@ -262,6 +285,21 @@ async def first_primary_is_promoted_alone(cluster: SimCluster) -> None:
     await until(cluster, lambda: promotions() > 2, "a third promotion")
     expect(roles(cluster).count("P") == 1, "the others join together")
     await reach(cluster, "PPP", "n1")
+
+
+async def failed_first_promotion_is_stopped_first(cluster: SimCluster) -> None:
+    """It may have founded a cluster, so the next instance must not found one beside it."""
+    database = cluster.world.database
+    database.notifies, database.scores["n3"] = False, None
+    database.late_s |= {"n1": 7.0, "n2": 7.0}
+    steps = lambda: [one for one in actions(cluster) if not one.startswith("start")]  # noqa: E731
+    power_on(cluster)
+    await until(cluster, lambda: len(steps()) > 2, "a second promotion")
+    first = steps()[0].split()[1]
+    expect(steps()[1] == f"stop {first}", f"it is stopped before the next one: {steps()}")
+    database.late_s.clear()
+    database.scores.clear()
+    await until(cluster, lambda: roles(cluster) == "PPP", "all are promoted", within_s=90.0)
 
 
 async def lost_first_primary_holds_the_others_back(cluster: SimCluster) -> None:
@@ -393,6 +431,8 @@ STORIES = (
     (all_are_primaries, PEERS),
     (first_primary_is_promoted_alone, PEERS),
     (lost_first_primary_holds_the_others_back, PEERS),
+    (failed_first_promotion_is_stopped_first, PEERS),
+    (resume_waits_for_a_definite_role, ROLES),
     (promotion_is_declined, PEERS),
     (another_group_needs_an_instance, CLONES),
     (runs_changes, ROLES),

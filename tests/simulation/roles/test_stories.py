@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.simulation.roles import failures, operations
+from tests.simulation.roles import elections, failures, operations
 from tests.support.simulator.chaos import run_seed
 from tests.support.simulator.play import Story, play
 from tests.support.simulator.variants import Variant
@@ -17,6 +17,8 @@ QUICK = (
     failures.primary_is_isolated,
     failures.promote_completes_late,
     failures.two_primaries_are_found,
+    elections.destination_was_promoted_by_hand,
+    elections.replica_has_restarted_since_the_loss,
 )
 CASES = [
     pytest.param(
@@ -26,7 +28,7 @@ CASES = [
         id=f"{story.__name__}-{variant.runs}-{seed}",
         marks=() if story in QUICK and seed == 1 else pytest.mark.long,
     )
-    for story, variant in (*operations.STORIES, *failures.STORIES)
+    for story, variant in (*operations.STORIES, *failures.STORIES, *elections.STORIES)
     for seed in (1, 2)
 ]
 

@@ -72,9 +72,20 @@ def driver_of(
 ) -> BoundDriver:
     """Return a driver at server n1. `changes` replace fields of the spec."""
     spec = resource.spec.model_copy(update=changes)
-    place = Place(
+    changed = resource.model_copy(update={"spec": spec})
+    return bind(changed, place_of(changed, host, probes, found, run_directory))
+
+
+def place_of(
+    resource: Resource,
+    host: Host,
+    probes: Probes | None = None,
+    found: Circumstances | None = None,
+    run_directory: Path = Path("/nonexistent"),
+) -> Place:
+    return Place(
         name=resource.metadata.name,
-        group=spec.group,
+        group=resource.spec.group,
         server="n1",
         host=host,
         clock=RealClock(),
@@ -88,7 +99,6 @@ def driver_of(
         consents=getattr(host, "consents", NoConsents()),
         archive=getattr(host, "archive", None),
     )
-    return bind(resource.model_copy(update={"spec": spec}), place)
 
 
 def permit(epoch: int = 1) -> Permit:

@@ -413,6 +413,8 @@ class SimCluster:
         to: str | None = None,
         boot_id: str | None = None,
         for_s: float | None = None,
+        *,
+        accepts_data_loss: bool | None = None,
     ) -> str:
         """What an operator's command stores, as soon as the store takes it; the operation's id."""
         self._operations += 1
@@ -424,6 +426,7 @@ class SimCluster:
             to=to,
             boot_id=boot_id,
             for_s=for_s,
+            accepts_data_loss=accepts_data_loss,
             who="sim",
             created_wall=self.loop.now,
         )

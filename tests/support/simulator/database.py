@@ -19,6 +19,7 @@ class Database:
     completes it so long after its beginning. `action_s`: the duration of an action, if it is slow.
     `deposes`: while it is a primary, this server's monitor gives the other one a negative score.
     `declines`: on these servers a promotion reports a success and does nothing, as `galera` can.
+    `unanswered`: on these servers the monitor times out.
     `actions` records (server, action, notice) at the beginning of each.
     """
 
@@ -29,5 +30,7 @@ class Database:
     action_s: dict[str, float] = field(default_factory=dict)
     deposes: dict[str, str] = field(default_factory=dict)
     declines: set[str] = field(default_factory=set)
+    unanswered: set[str] = field(default_factory=set)
     notifies: bool = True
+    monitor_s: float = 2.0
     actions: list[tuple[str, str, Notice | None]] = field(default_factory=list)

@@ -133,7 +133,7 @@ class SimInstance(SimProgram):
         self._host.memory.pop("instance", None)
 
     async def role_timing(self) -> RoleTiming:
-        return RoleTiming(MONITOR_S, TIMEOUT_S if self._database.notifies else 0.0)
+        return RoleTiming(self._database.monitor_s, TIMEOUT_S if self._database.notifies else 0.0)
 
     async def check_role(self, permit: Permit, *, periodic: bool) -> InstanceRole:
         await self._clock.sleep(0.005 + self._world.rng.random() * 0.02)
@@ -142,7 +142,7 @@ class SimInstance(SimProgram):
         if self._running and self._running.is_primary and self._server in self._database.deposes:
             await self._agent.depose(self._database.deposes[self._server])
         running, action = self._running, self._host.memory.get("action")
-        if running is not None and running.still:
+        if (running is not None and running.still) or self._server in self._database.unanswered:
             await self._clock.sleep(MONITOR_S)
             return InstanceRole.UNKNOWN
         if (action and not action.is_over) or self._host.unclear or not permit.is_valid():

@@ -55,10 +55,15 @@ class SimDatabase(ResourceSpec):
     type: Literal["simulated-database"] = "simulated-database"
     level: int = 60
     version: str = resource_field("The version.", default="1")
+    elects: bool = resource_field("Whether its agent elects like PAF.", default=False)
+
+    @property
+    def elects_among_replicas(self) -> bool:
+        return self.elects
 
 
-def database(runs: Runs, version: str = "1") -> Resource:
-    spec = SimDatabase(group=GROUP, runs=runs, version=version)
+def database(runs: Runs, version: str = "1", *, elects: bool = False) -> Resource:
+    spec = SimDatabase(group=GROUP, runs=runs, version=version, elects=elects)
     return Resource(metadata=Metadata(name=NAME), spec=spec)
 
 
@@ -131,7 +136,7 @@ def make_specs(
                 spec=SimResource(group=group, name=name, level=10 + 50 * index, live=variant.live),
             )
     if variant.runs:
-        resources[NAME] = database(variant.runs)
+        resources[NAME] = database(variant.runs, elects=variant.elects)
     return Specs(revision, cluster, servers, {}, found, resources)
 
 

@@ -49,6 +49,7 @@ class Variant:
     unfilled: bool = False  # a pair's spare has never run
     undrilled: bool = False  # no fence device of a pair has passed a drill
     runs: Runs | None = None
+    elects: bool = False  # like PAF, the agent of `pg` elects among the running replicas
 
     @property
     def is_plain(self) -> bool:

@@ -1,7 +1,7 @@
 """The example of PostgreSQL's streaming replication, with the unmodified agent of PAF.
 
 The row `paf` of the acceptance tests has the ordinary faults. Here are those that its judge cannot
-allow or its columns lack: a second primary, and a forced stop.
+allow or its columns lack: a second primary, a forced stop, and an election that could lose commits.
 """
 
 import json
@@ -160,4 +160,28 @@ def test_no_commit_is_lost_and_no_server_is_reset(lab: LabUnderTest) -> None:
     clusterctl("set", "group/pg", "onStoreLoss=stop")  # the next grant carries it
     survives_a_promotion_by_hand(lab)
     survives_a_forced_stop_after_a_crash(lab)
+    (lab.directory / "shared/enough").touch()
+
+
+def test_a_restarted_replica_leaves_the_choice_to_an_admin(lab: LabUnderTest) -> None:
+    start_example(lab)
+    all_can_take_over()
+    lab.lab("bmc", "n2", "dead")
+    lab.lab("crash", "n2")
+
+    def told() -> str:
+        return in_process("why", "group/pg")[1]
+
+    eventually(lambda: "not proven stopped" in told(), "the failover waits", WAIT_S)
+    as_postgres(lab, "n3", f"{PROGRAMS}/pg_ctl", "stop", "-m", "immediate")
+    eventually(lambda: roles(lab) == "R-R", "the replica is restarted", WAIT_S)
+    confirm = ("fence", "confirm", "n2", "--yes-i-mean", "n2")
+    eventually(lambda: in_process(*confirm)[0] == 0, "the session of n2 has ended", WAIT_S)
+    eventually(lambda: "n3 has restarted" in told(), "the group is blocked", WAIT_S)
+    assert (roles(lab), "--accept-data-loss" in told()) == ("R-R", True)
+
+    replayed = "select pg_last_wal_replay_lsn() - '0/0'"
+    best = max(("n1", "n3"), key=lambda name: int(sql(lab, name, replayed)[0]))
+    clusterctl("start", "group/pg", "--to", best, "--accept-data-loss")
+    serves_all_writes(lab)
     (lab.directory / "shared/enough").touch()

@@ -1,0 +1,124 @@
+"""Stories in which the best-scored replica must not become the next primary."""
+
+import asyncio
+from dataclasses import replace
+
+from reconciler.decide.records import OperationKind
+from tests.simulation.roles.steps import (
+    ROLES,
+    actions,
+    begin,
+    kill,
+    promote_by_hand,
+    reach,
+    roles,
+    stays,
+    until_told,
+)
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import until
+from tests.support.simulator.scenarios import ask, blocked, expect
+
+ELECTING = replace(ROLES, elects=True)
+
+
+async def _confirm(cluster: SimCluster, server: str) -> None:
+    await asyncio.sleep(15.0)  # until its session has ended
+    await ask(cluster, OperationKind.CONFIRM_FENCE, f"server/{server}", boot_id=f"{server}-boot-1")
+
+
+async def _promoted_by_hand_just_before_a_crash(cluster: SimCluster, server: str) -> None:
+    cluster.world.database.monitor_s = 600.0
+    await begin(cluster)
+    await asyncio.sleep(3.0)
+    cluster.world.database.deposes[server] = "n3" if server == "n2" else "n2"
+    promote_by_hand(cluster, server)
+    cluster.set_power("n1", False)
+
+
+async def successor_was_promoted_by_hand(cluster: SimCluster) -> None:
+    """No monitor has run since, and it lacks the primary's last writes."""
+    await _promoted_by_hand_just_before_a_crash(cluster, "n2")
+    await reach(cluster, "RRP", "n3")
+
+
+async def other_replica_was_promoted_by_hand(cluster: SimCluster) -> None:
+    await _promoted_by_hand_just_before_a_crash(cluster, "n3")
+    await reach(cluster, "RPR", "n2")
+
+
+async def destination_was_promoted_by_hand(cluster: SimCluster) -> None:
+    cluster.world.database.monitor_s = 600.0
+    await begin(cluster)
+    await asyncio.sleep(3.0)
+    promote_by_hand(cluster, "n2")
+    cluster.operate(OperationKind.MOVE, "group/a", "n2")
+    await until(cluster, lambda: "demote n2" in actions(cluster), "n2 is demoted")
+    await until(cluster, lambda: roles(cluster) in ("PRR", "RRP"), "another server is promoted")
+
+
+async def _lose_the_primary_while_n3_restarts(cluster: SimCluster) -> None:
+    await begin(cluster)
+    await asyncio.sleep(3.0)
+    cluster.world.hosts["n1"].bmc = "dead"
+    cluster.set_power("n1", False)
+    await asyncio.sleep(3.0)
+    kill(cluster, "n3")
+    await asyncio.sleep(5.0)
+    await _confirm(cluster, "n1")
+
+
+async def replica_has_restarted_since_the_loss(cluster: SimCluster) -> None:
+    """It understates what it has, so the agent's election could choose one with less."""
+    await _lose_the_primary_while_n3_restarts(cluster)
+    await until_told(cluster, "the replica on n3 has restarted")
+    await stays(cluster, lambda: roles(cluster), "every role", 20.0)
+    expect(blocked(cluster), "the group is blocked")
+    refused = await ask(cluster, OperationKind.START, "group/a", "n3")
+    expect("--accept-data-loss" in refused.result, f"told how: {refused.result}")
+    cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
+    await reach(cluster, "-RP", "n3")
+
+
+async def replica_is_down_at_the_loss(cluster: SimCluster) -> None:
+    await begin(cluster)
+    await asyncio.sleep(3.0)
+    cluster.world.cannot_start.add("pg@n3")
+    kill(cluster, "n3")
+    await asyncio.sleep(10.0)
+    cluster.world.hosts["n1"].bmc = "dead"
+    cluster.set_power("n1", False)
+    await _confirm(cluster, "n1")
+    await until_told(cluster, "may be only on n3")
+    await stays(cluster, lambda: roles(cluster)[1], "the role of n2", 20.0)
+
+
+async def replicas_that_kept_running_elect(cluster: SimCluster) -> None:
+    """The refusal of n2 restarts its instance, which must not block the winner."""
+    await begin(cluster)
+    await asyncio.sleep(3.0)
+    cluster.world.database.positions["n3"] = 1
+    cluster.set_power("n1", False)
+    await reach(cluster, "RRP", "n3")
+
+
+async def fenced_replica_loses_its_score(cluster: SimCluster) -> None:
+    await begin(cluster)
+    key = cluster.keys.attributes("n3")
+    cluster.store(key, b'{"kept": {"master-pg": "990"}}')
+    cluster.world.hosts["n3"].bmc = "dead"
+    cluster.set_power("n3", False)
+    await _confirm(cluster, "n3")
+    is_removed = lambda: b"master-pg" not in cluster.world.state.get(key).value  # noqa: E731
+    await until(cluster, is_removed, "the primary removes the score")
+
+
+STORIES = (
+    (successor_was_promoted_by_hand, ROLES),
+    (other_replica_was_promoted_by_hand, ROLES),
+    (destination_was_promoted_by_hand, ROLES),
+    (replica_has_restarted_since_the_loss, ELECTING),
+    (replica_is_down_at_the_loss, ELECTING),
+    (replicas_that_kept_running_elect, ELECTING),
+    (fenced_replica_loses_its_score, ELECTING),
+)
