@@ -37,11 +37,8 @@ async def _entries(place: Place, directory: str, depth: int) -> list[tuple[str, 
 async def why_galera_must_not_join(place: Place, settings: Mapping[str, str]) -> str:
     """Explain which databases a state transfer would overwrite; "" if none. Raises `HostError`."""
     members = settings.get("wsrep_cluster_address", "").removeprefix("gcomm://").split(",")
-    names = dict(
-        reversed(pair.split(":", 1))
-        for pair in settings.get("cluster_host_map", "").replace(" ", "").split(";")
-        if ":" in pair
-    )
+    pairs = re.findall(r"([^\s:;]+)\s*:\s*([^\s;]+)", settings.get("cluster_host_map", ""))
+    names = {member: server for server, member in pairs}
     last = members[-1].strip()
     has_primary = place.siblings().has_primary()
     if names.get(last, last) == place.server and not has_primary:
