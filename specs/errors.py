@@ -180,6 +180,7 @@ CODES: dict[str, str] = {
     "W0646": "a user has different numeric IDs on servers that share files",
     "W0647": "a resource agent has roles, but the resource does not use them",
     "W0648": "a parameter of a resource agent permits the loss of acknowledged commits",
+    "W0649": "an instance or its monitor names something that only the group's owner has",
     "W0652": "a stop timeout is shorter than the last stop took",
     "W0640": "the change affects existing data on a mirror's disks",
     "W0641": "a mount will hide existing files",

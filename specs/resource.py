@@ -160,6 +160,10 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
         """Return whether the type can promote and demote an instance."""
         return False
 
+    def why_not_promotable(self) -> str:
+        """Explain why the roles that `runs` asks for would not work, with the remedy; else ""."""
+        return ""
+
     @property
     def elects_among_replicas(self) -> bool:
         """Return whether only the running replicas can tell which has a lost primary's commits."""

@@ -24,6 +24,7 @@ def assumed_report(specs: Specs, group: str, server: str, epoch: int, phase: Pha
                 type=resource.spec.type,
                 state="active",
                 role=role if plain_name(name) == cloned.promotable else None,
+                has_followed=cloned.elects_among_replicas or None,
             )
             for name, resource in specs.resources_of(group).items()
         ]
@@ -61,3 +62,14 @@ def with_score(
     if name in known.in_boot(boot_id):
         return None
     return known.model_copy(update={"kept": {**known.kept, name: "1"}})
+
+
+def assumed_attributes(specs: Specs) -> dict[str, str]:
+    """Return server attributes that meet the groups' placement rules, for want of real ones."""
+    rules = [rule for group in specs.groups.values() for rule in group.spec.placement]
+    found = {}
+    for rule in sorted(rules, key=lambda one: (one.values is not None, one.at_least or 0.0)):
+        if rule.attribute and rule.not_values is None:
+            number = 1.0 if rule.at_least is None else rule.at_least
+            found[rule.attribute] = rule.values[0] if rule.values else repr(number)
+    return found

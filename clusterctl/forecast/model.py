@@ -12,7 +12,7 @@ from typing import Any, Self
 
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.forecast.instances import assumed_report, with_role, with_score
+from clusterctl.forecast.instances import assumed_attributes, assumed_report, with_role, with_score
 from clusterctl.forecast.model_store import ModelStore
 from clusterctl.forecast.pair import Take, next_take
 from clusterctl.forecast.scenario import FENCE, START, STOP, Faults, Subject
@@ -41,6 +41,7 @@ from reconciler.decide.records import (
     MirrorRecord,
     Phase,
 )
+from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.records.links import Contact, LinkReport
 from reconciler.decide.servers import promises
 from reconciler.decide.servers.reach import loss_after_s
@@ -80,6 +81,9 @@ class Model:
         self.stop_causes: dict[str, str] = {}
         self.suspended: set[str] = set()  # groups whose mirrored disk takes no writes
         self._sessions = {name: one.record for name, one in self.store.area("sessions").items()}
+        if subject.records is None and (assumed := assumed_attributes(self.specs)):
+            for server in self._sessions:
+                self.store.put(self.store.keys.attributes(server), Attributes(kept=assumed), 0.0)
         self._local = dict(self._running_at_first())
         self._dropped: dict[tuple[str, str], int] = {}
         self._due: dict[tuple[str, str], float] = {}  # ends of starts and stops
@@ -441,6 +445,9 @@ class Model:
         reports, is_up = store.tables["group_status"], report.phase is Phase.ONLINE
         if instance := with_role(self.specs, reports, report.group, server, is_primary=is_up):
             store.report(instance)
+            if change := store.area("changes").get(report.group):
+                told = change.record.model_copy(update={"primary": server if is_up else ""})
+                store.put(store.keys.change(report.group), told, self.now)
         known, boot_id = store.area("attributes").get(server), self._sessions[server].boot_id
         if scored := with_score(self.specs, report, known.record if known else None, boot_id):
             store.put(store.keys.attributes(server), scored, self.now)

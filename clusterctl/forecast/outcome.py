@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
+from clusterctl.forecast.instances import assumed_attributes
 from clusterctl.forecast.model import Model
 from clusterctl.forecast.scenario import (
     FENCE,
@@ -158,7 +159,11 @@ def simulate(subject: Subject, faults: Faults) -> Outcome:
         story=story_of(events, after.began),
         has_quorum=after.wiring.has_quorum,
         weak_points=dict(_weak_points(after)),
-        notes=[*_effects_of_files(now, before), *_notes(after, faults), *_of_pair(subject, after)],
+        notes=[
+            *_effects_of_files(now, before),
+            *_notes(after, faults),
+            *_assumptions(subject, after),
+        ],
     )
 
 
@@ -284,7 +289,9 @@ def _effects_of_files(now: Model, applied: Model) -> Iterator[str]:
             yield f"with these files, {group} first stops on {ran[group][0]} and {then}"
 
 
-def _of_pair(subject: Subject, model: Model) -> Iterator[str]:
+def _assumptions(subject: Subject, model: Model) -> Iterator[str]:
+    if subject.records is None and assumed_attributes(model.specs):
+        yield "every server is assumed to have the attributes that `placement` asks for"
     if model.is_pair and subject.records is None:
         yield "the two servers are assumed to be a pair whose fence levels have all passed a drill"
 

@@ -56,6 +56,7 @@ _BY_PAGE = {
         ),
         "E0211": "Keep the resource's name. Its group can be renamed.",
         "W0648": "Remove the parameter, unless availability matters more than the last commits.",
+        "W0649": "Give each instance files of its own, and probe it on a local address.",
         "W0647": "Set `runs: primary-replica`, unless you want one instance and no replication.",
     },
     "guides/monitors.md": {

@@ -12,6 +12,8 @@ from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.crm_tools import store_change
 from reconciler.loops.state import AgentState
 
+MONITOR_DURATION_S = 5.0
+
 
 class Divergence:
     """The mark of this server's instance of a resource."""
@@ -20,6 +22,7 @@ class Divergence:
         self._state, self._group, self._resource = state, group, resource
         self._unwritten: list[Change] = []
         self._is_rival = False
+        self._scored_at: float | None = None
 
     @property
     def is_possible(self) -> bool:
@@ -43,6 +46,7 @@ class Divergence:
     async def note_promotion(self, snapshot: Snapshot) -> None:
         """Note a promotion by hand. Without another primary it is the operator's choice of data."""
         self._is_rival = self.is_possible or instances.may_rival_a_primary(snapshot, self._group)
+        self._scored_at = None
         self._unwritten = [self._mark("true" if self._is_rival else None)]
         await self._write(snapshot)
 
@@ -57,14 +61,22 @@ class Divergence:
             self._unwritten += (Change(snapshot.me, score, None, kept) for kept in (True, False))
             await self._write(snapshot)
 
-    async def review(self, snapshot: Snapshot, role: InstanceRole) -> None:
-        """Repeat the writes that have failed, or remove a mark that is no longer needed."""
+    async def review(self, snapshot: Snapshot, role: InstanceRole, monitor_s: float) -> None:
+        """Repeat the writes that have failed, or remove a mark that is no longer needed.
+
+        The score must outlast the primary's next monitor action, because PAF may give a demoted
+        instance a score of its own.
+        """
         group, me = self._group, snapshot.me
-        if not self._unwritten and instances.has_diverged(snapshot, group, me):
-            points = instances.score(snapshot, group, me)
-            is_scored = role is InstanceRole.REPLICA and points is not None and points >= 0
-            if is_scored and instances.follows_a_primary(snapshot, group):
-                await store_change(self._state, snapshot, self._resource, self._mark(None))
+        is_marked = not self._unwritten and instances.has_diverged(snapshot, group, me)
+        points = instances.score(snapshot, group, me) if is_marked else None
+        is_scored = role is InstanceRole.REPLICA and points is not None and points >= 0
+        if not is_scored or not instances.follows_a_primary(snapshot, group):
+            self._scored_at = None
+        elif self._scored_at is None:
+            self._scored_at = snapshot.now
+        elif snapshot.now - self._scored_at > 2 * monitor_s + MONITOR_DURATION_S:
+            await store_change(self._state, snapshot, self._resource, self._mark(None))
         await self._write(snapshot)
 
     def _mark(self, value: str | None) -> Change:

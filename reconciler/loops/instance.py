@@ -9,15 +9,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 
-from reconciler.crm_tools.commands import Change
 from reconciler.decide.local.elsewhere import has_run
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records.roles import InstanceRole, Intent, Stage
 from reconciler.decide.roles.changes import Notice
-from reconciler.decide.roles.election import stale_scores
 from reconciler.decide.roles.instances import (
-    follows_a_primary,
-    has_live_owner,
     hides_primary,
     primaries,
     role_of,
@@ -27,8 +23,8 @@ from reconciler.decide.roles.instances import (
 from reconciler.decide.servers.membership import session_proven
 from reconciler.decide.servers.pause import pause_of_group, pause_revision
 from reconciler.decide.snapshot import Snapshot
-from reconciler.loops.crm_tools import store_change
 from reconciler.loops.divergence import Divergence
+from reconciler.loops.election import ElectionFacts
 from reconciler.loops.role_changes import RoleChanges, Step
 from reconciler.loops.state import AgentState
 from reconciler.ports.driver import Permit, PermitExpired, ResourceError, ResourceState
@@ -64,7 +60,8 @@ class Instance:
         self.turn, self._busy = asyncio.Lock(), asyncio.Lock()
         self.changes = RoleChanges(state, self.group, lambda: self.role, self._notify)
         self._divergence = Divergence(state, self.group, self.name)
-        self._may_be_promoting = self.has_followed = False
+        self.election = ElectionFacts(state, self.group, self.name)
+        self._may_be_promoting = False
         self._news = asyncio.Event()
         self._checked_at = self._joined_at = float("-inf")
 
@@ -80,8 +77,8 @@ class Instance:
         if role is InstanceRole.UNKNOWN or role is self.role:
             return
         self.was_primary = role.is_primary or (self.was_primary and not role.is_running)
+        self.election.role_has_changed(self.role)
         self.role = role
-        self.has_followed = False
         self._tell()
 
     def restart(self, reason: str, *, failed: bool) -> None:
@@ -297,7 +294,9 @@ class Instance:
                 continue
             if (snapshot := self._state.snapshot()) is None:
                 continue
-            self._note_primary(snapshot)
+            self._note_rival(snapshot)
+            if await self.election.review(snapshot, self.role):
+                snapshot = self._state.snapshot() or snapshot
             is_led = bool(primaries(snapshot, self.group)) or self.changes.is_under_way
             is_led = is_led and not self._awaits_scores(snapshot, every_s)
             if self.resource.spec.runs == ALL_PRIMARY:  # a replica gets its score in the monitor
@@ -315,17 +314,13 @@ class Instance:
                     with suppress(PermitExpired):
                         await self._correct(snapshot, permit, holds_role=holds_role())
 
-    def _note_primary(self, snapshot: Snapshot) -> None:
+    def _note_rival(self, snapshot: Snapshot) -> None:
         if self.role is not InstanceRole.REPLICA:
             return
         if self._divergence.has_rival(snapshot):
             self._divergence.set_possible(is_possible=True)
         elif pause_of_group(snapshot, self.group) is not None:
             self._divergence.set_possible(is_possible=False)
-        if not self.has_followed and has_live_owner(snapshot, self.group):
-            self.has_followed = follows_a_primary(snapshot, self.group)
-            if self.has_followed:
-                self._tell()
 
     def _awaits_scores(self, snapshot: Snapshot, every_s: float) -> bool:
         """Return whether this new primary has no successor yet, for at most one monitor interval.
@@ -348,13 +343,9 @@ class Instance:
                     await self.end_role(Intent(demote=(me,)))
             elif is_primary and not holds_role and _is_usurped(snapshot, self.group, self.name):
                 await self.depose(snapshot)
-            elif is_primary and holds_role:
-                for server in stale_scores(snapshot, self.group):
-                    gone = Change(server, f"master-{self.name}", None, kept=True)
-                    await store_change(self._state, snapshot, self.name, gone)
-                await self._divergence.review(snapshot, self.role)
             else:
-                await self._divergence.review(snapshot, self.role)
+                monitor_s = (await self.driver.role_timing()).monitor_s
+                await self._divergence.review(snapshot, self.role, monitor_s)
         except ResourceError as error:
             self.needs_restart, self.has_failed = str(error), True
             self._tell()

@@ -70,7 +70,7 @@ class InstanceDriver(_NoMigration):
 
     @property
     def has_followed(self) -> bool:
-        return self._instance.has_followed
+        return self._instance.election.has_followed
 
     async def observe(self) -> Observation:
         instance, found = self._instance, await self._driver.observe()

@@ -4,9 +4,10 @@ import asyncio
 from collections.abc import Callable, Mapping
 
 from reconciler.decide.actions import Want
+from reconciler.decide.local.elsewhere import has_run
 from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles.derived import RoleSpec
-from reconciler.decide.roles.instances import primaries
+from reconciler.decide.roles.instances import has_one_primary, primaries
 from reconciler.decide.servers.pause import pause_revision
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.act import wait_for
@@ -114,8 +115,11 @@ class Roles:
         instance = self._instances.get((group, plain_name(resource.metadata.name)))
 
         def has_primary() -> bool:
-            snapshot = self._state.snapshot()
-            return snapshot is not None and bool(set(primaries(snapshot, group)) - {snapshot.me})
+            if (snapshot := self._state.snapshot()) is None:
+                return False
+            if has_one_primary(snapshot, group):
+                return has_run(snapshot, group, plain_name(resource.metadata.name))
+            return bool(set(primaries(snapshot, group)) - {snapshot.me})
 
         servers = specs.servers_of(group) if specs else ()
         return Siblings(servers, instance.notice if instance else None, has_primary)

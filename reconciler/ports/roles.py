@@ -27,7 +27,7 @@ class Siblings:
     servers: tuple[str, ...] = ()
     notice: Notice | None = None
     has_primary: Callable[[], bool] = bool
-    """Returns whether another server reports a primary."""
+    """Returns whether the cluster has chosen a primary, whose data a new instance would copy."""
 
 
 @runtime_checkable

@@ -67,10 +67,16 @@ async def _redis_directory(place: Place, settings: Mapping[str, str]) -> tuple[s
     )
 
 
+async def is_new_redis(place: Place, settings: Mapping[str, str]) -> bool:
+    """Return whether this server's Redis has never been an instance, under any name."""
+    directory, _ = await _redis_directory(place, settings)
+    return place.elsewhere().is_new and not await read_text(place, f"{directory}/{MARKER}")
+
+
 async def why_redis_must_not_start(place: Place, settings: Mapping[str, str]) -> str:
     """Explain which keys a replica would discard; "" if none. Raises `HostError`."""
     directory, dump = await _redis_directory(place, settings)
-    if not place.elsewhere().is_new or await read_text(place, f"{directory}/{MARKER}"):
+    if not await is_new_redis(place, settings):
         return ""
     for kind, size, name in await _entries(place, directory, 2):
         is_dump = name == dump or name.endswith(".base.rdb")
@@ -78,10 +84,10 @@ async def why_redis_must_not_start(place: Place, settings: Mapping[str, str]) ->
             continue
         path = f"{directory}/{name}"
         if not is_dump or size > _EMPTY_DUMP_BYTES or await _has_keys(place, path):
-            return (
-                f"as a replica, Redis would discard the data in {path}; to keep it, start "
-                "this Redis by hand as a primary before the first apply; else move it aside"
-            )
+            advice = "move it aside"
+            if not place.siblings().has_primary():
+                advice = f"to keep it, run Redis as a primary at the first apply; else {advice}"
+            return f"as a replica, Redis would discard the data in {path}; {advice}"
     return ""
 
 

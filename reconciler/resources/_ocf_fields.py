@@ -8,7 +8,7 @@ from pydantic import AfterValidator, BeforeValidator, Discriminator, Field, Tag,
 
 from reconciler.agent_metadata import agent_name
 from reconciler.plugin import PromotableType, StartLevel
-from reconciler.resources._ocf_known import ADDRESSES, LEVELS, MAY_BE_SHARED, ONE_PER_SERVER
+from reconciler.resources._ocf_known import ADDRESSES, LEVELS, MAY_BE_SHARED, MODES, ONE_PER_SERVER
 from reconciler.resources._release import ocf_mount
 from reconciler.secret_source import SecretSource
 from specs.declaration import field
@@ -147,6 +147,14 @@ class OcfFields(PromotableType):
     @property
     def elects_among_replicas(self) -> bool:
         return self.agent == "heartbeat:pgsqlms"
+
+    def why_not_promotable(self) -> str:
+        if (mode := MODES.get(self.agent, self.runs)) != self.runs:
+            return f"{self.agent} does not support {self.runs}; set `runs: {mode}`"
+        is_replicated = self.parameters.get("rep_mode") in ("sync", "async")
+        if self.agent == "heartbeat:pgsql" and not is_replicated:
+            return "heartbeat:pgsql has roles only with the parameter rep_mode; set it to sync"
+        return ""
 
     def why_only_once(self) -> str:
         is_remote = self.agent.endswith(":Filesystem") and bool(ocf_mount(self.parameters)[1])

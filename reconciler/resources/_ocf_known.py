@@ -3,6 +3,7 @@
 import re
 
 from reconciler.plugin import StartLevel
+from specs.instances import ALL_PRIMARY, PRIMARY_REPLICA, Runs
 
 LEVELS: dict[str, int] = {
     **dict.fromkeys(("IPaddr", "IPaddr2", "IPsrcaddr", "IPv6addr", "Route"), StartLevel.ADDRESS),
@@ -52,3 +53,11 @@ ADDRESSES = {
     "heartbeat:IPv6addr": "ipv6addr",
 }
 """Agents that configure an IP address, each with the parameter that holds the address."""
+
+MODES: dict[str, Runs] = {
+    **dict.fromkeys(("heartbeat:pgsql", "heartbeat:pgsqlms", "heartbeat:redis"), PRIMARY_REPLICA),
+    **dict.fromkeys(("heartbeat:mysql", "heartbeat:mariadb", "heartbeat:db2"), PRIMARY_REPLICA),
+    "linbit:drbd": PRIMARY_REPLICA,
+    "heartbeat:galera": ALL_PRIMARY,
+}
+"""The only mode with roles of each agent. Most would make independent primaries if asked to."""

@@ -425,11 +425,25 @@ class Ocf(OcfFields):
         """Return `start`, or an action without effect if a primary runs that has to be kept."""
         if self.runs not in PROMOTABLE:
             return "start"
-        if not (role := role_in(await self._ask(place))).is_running:
+        role = role_in(await self._ask(place))
+        if role is InstanceRole.PRIMARY and await self._is_foreign_redis(place):
+            # It would be demoted, and lose its keys. The stop saves them instead.
+            limit = await self.stop_limit(place)
+            said = await place.host.agents.run(self._call(place, "stop", limit))
+            if said.exit_code != SUCCESS:
+                raise ResourceError(f"its stop: {explained(said.exit_code, said.output)}")
+            role = InstanceRole.STOPPED
+        if not role.is_running:
             await self._protect_data(place)
         if self.agent == _ocf_data.REDIS:
             await _ocf_data.mark_redis(place, await self._settings(place))
         return "meta-data" if role is InstanceRole.PRIMARY else "start"
+
+    async def _is_foreign_redis(self, place: Place) -> bool:
+        """Return whether this Redis is new to a cluster that already has its data elsewhere."""
+        if self.agent != _ocf_data.REDIS or not place.siblings().has_primary():
+            return False
+        return await _ocf_data.is_new_redis(place, await self._settings(place))
 
     async def _data_at_risk(self, place: Place) -> str:
         """Explain which existing data this server would lose as a replica; "" if none."""

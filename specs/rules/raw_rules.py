@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterator
 
 from specs.errors import SpecProblem, suggestion
+from specs.instances import ONCE
 from specs.raw_devices import DEVICES, device_path
 from specs.resource import ResourceSpec
 from specs.spec_set import ObjectRef, SpecSet
@@ -27,6 +28,9 @@ def check_raw_users(specs: SpecSet) -> Iterator[SpecProblem]:
                 yield item.problem(("spec", field), text + suggestion(path, disks), "E0201")
             elif (group := specs.resources[disk].spec.group) != spec.group:
                 text = f"{path} exists only where group {group!r} runs: move {name!r} into it"
+                yield item.problem(("spec", field), text, "E0332")
+            elif spec.runs != ONCE:
+                text = f"{path} exists only on the group's owner; remove `runs`"
                 yield item.problem(("spec", field), text, "E0332")
             elif not _starts_after(specs, name, disk):
                 text = f"{name!r} uses {path}, and must start after it: list {disk!r} in dependsOn"

@@ -24,6 +24,7 @@ from tests.support.resources.places import REGISTRY
 
 PROGRAM = {"type": "application", "command": ["/bin/sleep", "1"]}
 AGENT = {"type": "ocf", "agent": "pacemaker:Stateful"}
+SHARE = {"type": "nas-mount", "source": "nas:/export", "mountPoint": "/srv/d"}
 SERVERS = [
     server(number)
     .split("  fencing:")[0]
@@ -76,6 +77,14 @@ def test_a_user_cannot_write_a_derived_name() -> None:
     [
         {**PROGRAM, "runs": "everywhere"},
         {"type": "service", "unit": "haproxy.service", "runs": "everywhere"},
+        {"type": "script", "start": {"text": "#!/bin/sh\n"}, "runs": "everywhere"},
+        {**SHARE, "exclusive": False, "runs": "everywhere"},
+        {
+            **AGENT,
+            "agent": "heartbeat:pgsql",
+            "runs": "primary-replica",
+            "parameters": {"rep_mode": "sync"},
+        },
         {**AGENT, "runs": "everywhere"},
         {**AGENT, "runs": "primary-replica"},
         {**AGENT, "runs": "all-primary"},
@@ -97,6 +106,13 @@ def test_a_mode_that_the_type_supports_is_accepted(spec: dict[str, Any]) -> None
         ),
         ({**AGENT, "agent": "heartbeat:IPaddr2", "runs": "everywhere"}, "addresses and disks"),
         ({**AGENT, "agent": "heartbeat:Filesystem", "runs": "everywhere"}, "addresses and disks"),
+        ({**SHARE, "exclusive": True, "runs": "everywhere"}, "only a mount with"),
+        ({**AGENT, "agent": "heartbeat:redis", "runs": "all-primary"}, "heartbeat:redis does not"),
+        (
+            {**AGENT, "agent": "heartbeat:galera", "runs": "primary-replica"},
+            "heartbeat:galera does",
+        ),
+        ({**AGENT, "agent": "heartbeat:pgsql", "runs": "primary-replica"}, "heartbeat:pgsql has"),
     ],
 )
 def test_a_mode_that_the_type_cannot_support_is_refused(spec: dict[str, Any], why: str) -> None:
@@ -193,3 +209,30 @@ def test_a_proof_by_time_that_instances_rule_out_gets_a_warning(policy: str, cou
     web = group("web", onStoreLoss=policy, proofs=["released", "expired"])
     found = check(loaded(web, group(), resource(runs="everywhere", **PROGRAM)))
     assert [p.code for p in found if "an instance of group db" in p.message] == ["W0605"] * count
+
+
+def warnings(*documents: str) -> list[str]:
+    return [problem.message for problem in check(loaded(*documents)) if problem.code == "W0649"]
+
+
+@pytest.mark.parametrize(("program", "warns"), [("/srv/d/bin/app", True), ("/srv/data/app", False)])
+def test_an_instance_cannot_use_the_owners_disk(program: str, warns: bool) -> None:
+    disk = resource("disk", **SHARE, exclusive=True)
+    clone = resource(type="application", command=[program], runs="everywhere")
+    assert bool(warnings(group(), disk, clone)) == warns
+
+
+@pytest.mark.parametrize(("host", "warns"), [("10.77.2.10", True), ("10.77.2.100", False)])
+def test_the_monitor_of_an_instance_needs_a_local_address(host: str, warns: bool) -> None:
+    address = resource("ip", type="floating-ip", address="10.77.2.10/24")
+    probe = {"type": "http", "target": "resource/pg", "url": f"http://{host}/"}
+    clone = resource(**PROGRAM, runs="everywhere")
+    assert bool(warnings(group(), address, clone, document("Monitor", "m", probe))) == warns
+
+
+def test_an_instance_cannot_use_a_raw_device() -> None:
+    disk = resource("u1", type="mirror-disk", file="/var/u1", size="64MiB", fileSystem="none")
+    command = ["/bin/cat", "/run/clusterctl-devices/u1"]
+    clone = resource(type="application", command=command, runs="everywhere")
+    found = errors(group(servers=["n1", "n2"]), disk, clone)
+    assert any("exists only on the group's owner" in problem.message for problem in found)

@@ -43,7 +43,7 @@ from reconciler.decide.records import (
 from reconciler.decide.records.maintenance import CLUSTER
 from reconciler.decide.roles.derived import RoleSpec
 from reconciler.decide.roles.election import forced_start, why_election_is_unsafe
-from reconciler.decide.roles.instances import is_granted, needed_by
+from reconciler.decide.roles.instances import is_granted, needed_by, why_group_is_stopped
 from reconciler.decide.servers.agent_hold import hold_step
 from reconciler.decide.servers.drain import drain_result, in_procedure, plan_cordon, plan_undrain
 from reconciler.decide.servers.membership import unreadable
@@ -225,8 +225,9 @@ def _refusal(
     places = places_of(snapshot)
     is_start = operation.kind is OperationKind.START
     placing = Placing(places=places, previous=owner, by_operator=True, instances=not is_start)
-    placing = replace(placing, accepts_data_loss=bool(operation.accepts_data_loss))
-    found = candidates(snapshot, name, placing)
+    if operation.forced and why_group_is_stopped(snapshot, name) is None:
+        placing = replace(placing, instances=True)  # the chosen replica must run
+    found = candidates(snapshot, name, replace(placing, forced=operation.forced))
     if operation.kind is OperationKind.MOVE:
         found = tuple(_taking_along(snapshot, name, c, places) for c in found)
     left = None if operation.kind is OperationKind.START else owner
@@ -243,7 +244,7 @@ def _refusal(
     who = operation.to or "no other server"
     verb = "cannot" if operation.to else "can"
     text = f"{who} {verb} run group {name} ({said or 'the group lists no other server'})"
-    if not placing.accepts_data_loss and why_election_is_unsafe(snapshot, name) is not None:
+    if not operation.forced and why_election_is_unsafe(snapshot, name) is not None:
         return False, Advice(text, forced_start(name))
     if places.on.get(leader, operation.to) != operation.to:  # the leader chooses the server
         to = f" --to {operation.to}" if operation.to else ""

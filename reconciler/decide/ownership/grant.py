@@ -238,6 +238,7 @@ def grant(
         partial=choice.partial,
         withheld=withheld,
         started_after=partner_epochs(snapshot, case.name),
+        is_forced=(operation is not None and operation.forced == chosen.server) or None,
     )
     reason = Reason.of(
         "group_granted",
@@ -395,13 +396,15 @@ def _choose(
         leaving=leaving,
         by_operator=operation is not None,
         failover=previous is not None,
-        accepts_data_loss=bool(operation and operation.accepts_data_loss),
+        forced=operation.forced if operation else None,
     )
     found = candidates(snapshot, case.name, placing)
     # A move without a destination goes anywhere else, and stays only if nobody else can.
     moving = operation is not None and operation.kind is OperationKind.MOVE
     elsewhere = tuple(c for c in found if not moving or c.server != previous)
     chosen = choose(found, destination) if destination else choose(elsewhere)
+    if placing.forced:
+        return _Choice(found, chosen)
     first = _Choice(found, chosen or choose(found))
     if operation is not None or not case.failures or case.spec.failover.retry == "manual":
         return first

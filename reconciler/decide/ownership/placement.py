@@ -100,8 +100,8 @@ class Placing:
     `failover` enables load balancing for the mode `dynamic`. `spotless` rejects servers with a
     faulty monitor. `again` means that the group has failed on all servers. Failures then exclude no
     server, and the server whose failure is oldest comes first. `instances` is False if the
-    group's instances are still to be started. `accepts_data_loss` permits a replica that may lack
-    a lost primary's last commits.
+    group's instances are still to be started. `forced` is the server that an admin has chosen
+    although it may lack a lost primary's last commits.
     """
 
     planned: Owners | None = None
@@ -114,7 +114,7 @@ class Placing:
     spotless: bool = False
     again: bool = False
     instances: bool = True
-    accepts_data_loss: bool = False
+    forced: str | None = None
 
 
 def server_group_of(snapshot: Snapshot, group: GroupSpec, server: str) -> str | None:
@@ -224,7 +224,7 @@ class _Choice:
         obstacle = obstacle or next(iter(mismatches(snapshot, group, server, "require")), None)
         if placing.instances:
             obstacle = obstacle or ruled_out_by_instances(snapshot, group, server)
-        if not placing.accepts_data_loss and server != lost_primary(snapshot, group):
+        if server not in (placing.forced, lost_primary(snapshot, group)):
             obstacle = obstacle or why_election_is_unsafe(snapshot, group)
         obstacle = obstacle or would_lose(snapshot, group, server)
         obstacle = obstacle or _obstacle(snapshot, group, placing, server, planned, faulty)

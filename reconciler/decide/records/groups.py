@@ -96,6 +96,7 @@ class Ownership(CausedRecord):
     migrated: bool = False
     asked_wall: float = 0.0
     started_after: dict[str, int] | None = None
+    is_forced: bool | None = None  # an admin chose the owner, and accepted the loss of commits
 
 
 class Release(CausedRecord):

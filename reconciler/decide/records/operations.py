@@ -73,6 +73,11 @@ class Operation(RequestedRecord):
     epochs: dict[str, int] | None = None  # by server, those of the instances that a restart ends
 
     @property
+    def forced(self) -> str | None:
+        """Return the server for which the loss of commits was accepted."""
+        return self.to if self.accepts_data_loss else None
+
+    @property
     def is_open(self) -> bool:
         """Return whether the operation is neither done nor failed yet."""
         return self.phase in (OperationPhase.PENDING, OperationPhase.RUNNING)

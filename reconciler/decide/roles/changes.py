@@ -8,6 +8,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from reconciler.decide.records.roles import InstanceRole, Intent, RoleChange, Stage
+from reconciler.decide.roles.election import is_overruled
 from reconciler.decide.roles.instances import has_diverged, has_one_primary, is_granted
 from reconciler.decide.servers.membership import session_of
 from reconciler.decide.servers.proofs import proof_of_stop
@@ -93,10 +94,18 @@ def continues(snapshot: Snapshot, group: str, operation: str) -> bool:
 def as_listed(
     snapshot: Snapshot, group: str, roles: Mapping[str, InstanceRole]
 ) -> dict[str, InstanceRole]:
-    """Count a diverged replica as failed, so that the agents leave it out of their election."""
-    replicas = (server for server, role in roles.items() if role is InstanceRole.REPLICA)
-    diverged = (server for server in replicas if has_diverged(snapshot, group, server))
-    return {**roles, **dict.fromkeys(diverged, InstanceRole.FAILED)}
+    """Count the replicas as failed that the agents must leave out of their election.
+
+    These are the diverged ones, or all others if an admin has chosen this server.
+    """
+    is_chosen = is_overruled(snapshot, group)
+    left_out = (
+        server
+        for server, role in roles.items()
+        if role is InstanceRole.REPLICA
+        if has_diverged(snapshot, group, server) or (is_chosen and server != snapshot.me)
+    )
+    return {**roles, **dict.fromkeys(left_out, InstanceRole.FAILED)}
 
 
 def awaited(snapshot: Snapshot, change: RoleChange) -> tuple[str, ...]:

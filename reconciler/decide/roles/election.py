@@ -8,46 +8,49 @@ from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles.instances import (
     has_diverged,
     role_of,
+    score,
     status_of,
     why_unpromotable,
-    why_unwanted,
 )
 from reconciler.decide.servers.membership import Standing, standing
 from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.snapshot import Snapshot
 
+OUTVOTED = 1.0
+"""The score that PAF gives the loser of its election, whose replica is then restarted."""
 
-def _elects(snapshot: Snapshot, group: str) -> bool:
+
+def elects(snapshot: Snapshot, group: str) -> bool:
     cloned = snapshot.specs.cloned.get(group)
     return cloned is not None and cloned.elects_among_replicas
 
 
+def _is_held(snapshot: Snapshot, group: str) -> bool:
+    stored = snapshot.ownerships.get(group)
+    if stored is None or stored.record.owner is None:
+        return False
+    return proof_of_stop(snapshot, stored.record) is None
+
+
 def lost_primary(snapshot: Snapshot, group: str) -> str | None:
-    """Return the last owner, if it has stopped as the primary without a demotion."""
-    stored, change = snapshot.ownerships.get(group), snapshot.changes.get(group)
-    if stored is None or change is None or not _elects(snapshot, group):
+    """Return the primary that has stopped without a demotion, and has no successor yet."""
+    change = snapshot.changes.get(group)
+    if change is None or not elects(snapshot, group) or _is_held(snapshot, group):
         return None
-    record = stored.record
-    if record.owner is not None and proof_of_stop(snapshot, record) is None:
-        return None
-    last = record.owner or record.previous_owner
-    return last if last == change.record.primary else None
+    return change.record.primary or None
 
 
 def why_election_is_unsafe(snapshot: Snapshot, group: str) -> str | None:
     """Explain why promoting a replica could lose acknowledged commits; None if it could not."""
     if (lost := lost_primary(snapshot, group)) is None:
         return None
-    others = [
-        server
-        for server in snapshot.specs.servers_of(group)
-        if server != lost and not has_diverged(snapshot, group, server)
-    ]
+    servers = snapshot.specs.servers_of(group)
+    others = [s for s in servers if s != lost and not has_diverged(snapshot, group, s)]
     scored = [
         server
         for server in others
-        if not why_unpromotable(snapshot, group, server)
-        and not why_unwanted(snapshot, group, server)
+        if why_unpromotable(snapshot, group, server) is None
+        if score(snapshot, group, server) != OUTVOTED
     ]
     running = [s for s in others if role_of(snapshot, group, s) == InstanceRole.REPLICA]
     for server in scored if len({*scored, *running}) > 1 else ():
@@ -62,16 +65,27 @@ def why_election_is_unsafe(snapshot: Snapshot, group: str) -> str | None:
     return None
 
 
-def stale_scores(snapshot: Snapshot, group: str) -> list[str]:
-    """Return the fenced servers that still have a score. PAF scores only servers that are online.
+def is_overruled(snapshot: Snapshot, group: str) -> bool:
+    """Return whether an admin has chosen this server, and its promotion is still to come."""
+    stored, change = snapshot.ownerships.get(group), snapshot.changes.get(group)
+    if stored is None or change is None or not stored.record.is_forced:
+        return False
+    return stored.record.owner == snapshot.me and change.record.primary not in ("", snapshot.me)
 
-    The primary removes these scores, or a server that died long ago would block a failover.
+
+def stale_scores(snapshot: Snapshot, group: str) -> list[str]:
+    """Return the dead servers that still have a score, which the primary is to remove.
+
+    PAF scores only servers that are online, so one that died long ago would block a failover. A
+    server that sends heartbeats keeps its score, because its replica may still confirm commits.
     """
-    servers = snapshot.specs.servers_of(group) if _elects(snapshot, group) else ()
+    stored = snapshot.ownerships.get(group)
+    if stored is None or stored.record.owner != snapshot.me or not _is_held(snapshot, group):
+        return []
     return [
         server
-        for server in servers
-        if server != snapshot.me and standing(snapshot, server) is Standing.FENCED
+        for server in snapshot.specs.servers_of(group)
+        if standing(snapshot, server) in (Standing.FENCED, Standing.OFFLINE)
         if why_unpromotable(snapshot, group, server) is None
     ]
 

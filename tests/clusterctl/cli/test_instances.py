@@ -16,6 +16,7 @@ from reconciler.decide.effective_specs import specs_of
 from reconciler.decide.records import (
     Cordon,
     GroupStatus,
+    Operation,
     Ownership,
     Phase,
     ResourceStatus,
@@ -25,6 +26,7 @@ from reconciler.decide.records import (
 )
 from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.records.readiness import Lack, LackCode, ServerReadiness
+from reconciler.decide.records.roles import RoleChange
 from reconciler.decide.snapshot import Stored, resource_digest
 from reconciler.events import Severity
 from reconciler.repository import SpecRepository
@@ -241,6 +243,36 @@ def test_simulate_promotes_by_score_and_shows_one_row(db: FakeCluster) -> None:
     assert result["groups"][0]["instances"] == {"n1": "stopped", "n2": "replica", "n3": "primary"}
     files = db.file("all.yaml", f"{SPECS}---\n{DB.replace('n1, n2, n3', 'n2, n3')}")
     assert shown(db, "simulate", "-f", files, "--kill", "n2")["groups"][0]["after"] == ["n3"]
+
+
+def test_simulate_assumes_the_attributes_of_files(db: FakeCluster) -> None:
+    placed = DB.replace("servers: [n1, n2, n3]", "placement: [{attribute: pingd, atLeast: 5}]")
+    result = shown(
+        db, "simulate", "-f", db.file("all.yaml", f"{SPECS}---\n{placed}"), "--kill", "n1"
+    )
+    assert result["groups"][0]["after"] == ["n2"]
+    assert "assumed to have the attributes" in json.dumps(result)
+
+
+def test_only_a_lost_primary_needs_all_its_replicas(db: FakeCluster) -> None:
+    """The replicas of this cluster do not report that they have followed the primary."""
+    db.put(KEYS.change("db"), RoleChange(group="db", primary="n1"))
+    assert not shown(db, "simulate", "--kill", "n1")["survived"]
+
+    async def planned_move() -> str:
+        async with client_of(site_of(db.state, db.catalogue)) as client:
+            asked = {"verb": "move", "target": "group/db"}
+            return (await client.post("/api/v1/operations/plan", json=asked)).text
+
+    assert '"startsOn":"n3"' in asyncio.run(planned_move()).replace(" ", "")
+
+
+def test_accepting_the_loss_of_commits_needs_a_server(db: FakeCluster) -> None:
+    start = ("start", "db", "--accept-data-loss", "--no-wait")
+    assert "--to" in db.run(*start).err
+    assert not db.records(KEYS.operations)
+    assert db.run(*start, "--to", "n2").code == 0
+    assert Operation.from_bytes(*db.records(KEYS.operations).values()).forced == "n2"
 
 
 def test_events_and_notifications_find_an_instance_by_its_group(db: FakeCluster) -> None:

@@ -37,7 +37,9 @@ SHARE = AgentMetadata(
 DATABASES = {
     f"heartbeat:{name}": AgentMetadata(
         name=name,
-        parameters=(AgentParameter(name="pgdata"), AgentParameter(name="two_node_mode")),
+        parameters=(
+            *(AgentParameter(name=one) for one in ("pgdata", "rep_mode", "two_node_mode")),
+        ),
         actions=(AgentAction(name="promote"), AgentAction(name="demote")),
     )
     for name in ("pgsql", "pgsqlms", "galera", "redis")
@@ -175,7 +177,8 @@ def test_an_agent_is_explained_by_the_servers(servers: FakeCluster) -> None:
 def test_a_replicated_postgresql_keeps_its_name(
     servers: FakeCluster, agent: str, pgdata: str, is_refused: bool
 ) -> None:
-    text = spec("  runs: primary-replica\n  parameters: {pgdata: /srv/pg}", f"heartbeat:{agent}")
+    more = "  runs: primary-replica\n  parameters: {pgdata: /srv/pg, rep_mode: sync}"
+    text = spec(more, f"heartbeat:{agent}")
     options = ("--source", "db", "--prune", "--yes", "--no-wait")
     assert servers.run("apply", "-f", servers.file("db.yaml", text), *options).code == 0
     renamed = text.replace("name: share", "name: db").replace("/srv/pg", pgdata)

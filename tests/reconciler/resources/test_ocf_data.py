@@ -117,3 +117,11 @@ async def test_a_redis_that_the_cluster_has_run_needs_no_marker(tmp_path):
     (tmp_path / "appendonly.aof").write_text("*1\n")
     assert (await redis(tmp_path)[1]()).lacks
     assert not (await redis(tmp_path, is_new=False)[1]()).lacks
+
+
+async def test_a_redis_that_is_started_after_the_first_promotion_is_stopped_with_its_keys(tmp_path):
+    (tmp_path / "appendonly.aof").write_text("*1\n")
+    driver, _ = redis(tmp_path, monitor=8, has_primary=True)
+    with pytest.raises(ResourceError, match=r"would discard the data in \S+; move it aside"):
+        await driver.activate(permit())
+    assert not (tmp_path / MARKER).exists()

@@ -13,6 +13,7 @@ from tests.simulation.roles.steps import (
     reach,
     roles,
     stays,
+    until_action,
     until_told,
 )
 from tests.support.simulator.cluster import SimCluster
@@ -76,8 +77,42 @@ async def replica_has_restarted_since_the_loss(cluster: SimCluster) -> None:
     expect(blocked(cluster), "the group is blocked")
     refused = await ask(cluster, OperationKind.START, "group/a", "n3")
     expect("--accept-data-loss" in refused.result, f"told how: {refused.result}")
+    cluster.world.database.positions["n2"] = 1  # as the agent sees it
     cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
     await reach(cluster, "-RP", "n3")
+    expect("promote n2" not in actions(cluster), "the agent does not overrule the admin")
+
+
+async def drain_does_not_lift_the_block(cluster: SimCluster) -> None:
+    await _lose_the_primary_while_n3_restarts(cluster)
+    await ask(cluster, OperationKind.DRAIN, "server/n3")
+    await stays(cluster, lambda: roles(cluster)[1], "the role of n2", 20.0)
+    expect(blocked(cluster), "the group is blocked")
+
+
+async def successor_dies_before_its_promotion(cluster: SimCluster) -> None:
+    await begin(cluster)
+    await asyncio.sleep(3.0)
+    cluster.world.database.action_s["promote"] = 3.0
+    cluster.world.hosts["n1"].bmc = "dead"
+    cluster.set_power("n1", False)
+    await _confirm(cluster, "n1")
+    await until_action(cluster, "n2", "promote")
+    cluster.world.cannot_start.add("pg@n2")
+    kill(cluster, "n2")
+    await until_told(cluster, "may be only on n2")
+    await stays(cluster, lambda: roles(cluster)[2], "the role of n3", 20.0)
+
+
+async def agent_of_a_replica_restarts_during_the_failover(cluster: SimCluster) -> None:
+    await begin(cluster)
+    await asyncio.sleep(3.0)
+    cluster.world.hosts["n1"].bmc = "dead"
+    cluster.set_power("n1", False)
+    await asyncio.sleep(3.0)
+    cluster.crash_agent("n3")
+    await _confirm(cluster, "n1")
+    await reach(cluster, "-PR", "n2")
 
 
 async def replica_is_down_at_the_loss(cluster: SimCluster) -> None:
@@ -90,6 +125,7 @@ async def replica_is_down_at_the_loss(cluster: SimCluster) -> None:
     cluster.set_power("n1", False)
     await _confirm(cluster, "n1")
     await until_told(cluster, "may be only on n3")
+    cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
     await stays(cluster, lambda: roles(cluster)[1], "the role of n2", 20.0)
 
 
@@ -102,13 +138,12 @@ async def replicas_that_kept_running_elect(cluster: SimCluster) -> None:
     await reach(cluster, "RRP", "n3")
 
 
-async def fenced_replica_loses_its_score(cluster: SimCluster) -> None:
+async def dead_replica_loses_its_score(cluster: SimCluster) -> None:
     await begin(cluster)
     key = cluster.keys.attributes("n3")
     cluster.store(key, b'{"kept": {"master-pg": "990"}}')
     cluster.world.hosts["n3"].bmc = "dead"
     cluster.set_power("n3", False)
-    await _confirm(cluster, "n3")
     is_removed = lambda: b"master-pg" not in cluster.world.state.get(key).value  # noqa: E731
     await until(cluster, is_removed, "the primary removes the score")
 
@@ -118,7 +153,10 @@ STORIES = (
     (other_replica_was_promoted_by_hand, ROLES),
     (destination_was_promoted_by_hand, ROLES),
     (replica_has_restarted_since_the_loss, ELECTING),
+    (drain_does_not_lift_the_block, ELECTING),
+    (successor_dies_before_its_promotion, ELECTING),
+    (agent_of_a_replica_restarts_during_the_failover, ELECTING),
     (replica_is_down_at_the_loss, ELECTING),
     (replicas_that_kept_running_elect, ELECTING),
-    (fenced_replica_loses_its_score, ELECTING),
+    (dead_replica_loses_its_score, ELECTING),
 )

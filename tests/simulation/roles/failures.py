@@ -255,8 +255,14 @@ async def replica_promoted_by_hand_is_not_elected(cluster: SimCluster) -> None:
     cluster.set_power("n1", False)
     await reach(cluster, "RPR", "n2")
     expect("promote n3" not in actions(cluster), f"n3 is not elected: {actions(cluster)}")
-    database.scores["n3"] = "10"
+    database.scores["n3"] = "1"  # PAF's own, until the primary's next monitor
     await asyncio.sleep(3.0)
+    database.scores["n3"] = "-1000"
+    await asyncio.sleep(3.0)
+    refused = await ask(cluster, MOVE, "group/a", "n3")
+    expect("promoted by hand" in refused.result, f"it is still marked: {refused.result}")
+    database.scores["n3"] = "10"
+    await asyncio.sleep(13.0)
     await succeed(cluster, MOVE, to="n3")
 
 

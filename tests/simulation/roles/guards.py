@@ -8,13 +8,14 @@ import pytest
 from reconciler.decide.ownership import instance_needs, plan
 from reconciler.decide.records import Cause
 from reconciler.decide.roles import instances
+from reconciler.decide.roles.derived import RoleSpec
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops import group_slots, instance, role_drivers
 from reconciler.loops.roles import Roles
 from reconciler.loops.start_order import levels
 from reconciler.ports.driver import Observation, ResourceState
 from tests.simulation.roles import elections, failures, operations
-from tests.simulation.roles.steps import ROLES
+from tests.simulation.roles.steps import CLONES, ROLES
 from tests.support.simulator.pulse import SimPeers
 
 Patch = pytest.MonkeyPatch
@@ -90,7 +91,7 @@ def no_monitor_before_a_promotion(patch: Patch) -> None:
 
 def no_doubt_about_an_election(patch: Patch) -> None:
     """With PAF, a lost primary is replaced only if its replicas have all kept running."""
-    patch.setattr("reconciler.decide.roles.election._elects", lambda *_: False)
+    patch.setattr("reconciler.decide.roles.election.elects", lambda *_: False)
 
 
 def no_wait_for_starting_replicas(patch: Patch) -> None:
@@ -142,6 +143,16 @@ def no_address_after_the_demotion(patch: Patch) -> None:
     patch.setattr(group_slots, "stop_levels", lambda found: list(reversed(levels(found))))
 
 
+def no_address_after_the_promotion(patch: Patch) -> None:
+    """Addresses start after the promotion."""
+    patch.setattr(RoleSpec, "level", 1000)
+
+
+def no_running_instance_for_a_grant(patch: Patch) -> None:
+    """A group goes only to a server whose instance is healthy in this boot."""
+    patch.setattr(instances, "why_unhealthy", lambda *_: None)
+
+
 GUARDS = (
     (no_grant_for_a_promotion, operations.move_is_a_switchover, ROLES),
     (no_permit_for_a_promotion, failures.server_stands_still_before_its_promotion, ROLES),
@@ -164,5 +175,7 @@ GUARDS = (
     (no_last_look_at_the_score, failures.score_falls_before_the_promotion, ROLES),
     (no_exclusion_by_score, operations.move_to_a_server_without_a_score, ROLES),
     (no_rest_for_a_healthy_primary, operations.higher_score_moves_nothing, ROLES),
+    (no_address_after_the_promotion, operations.move_is_a_switchover, ROLES),
+    (no_running_instance_for_a_grant, operations.address_follows_healthy_instances, CLONES),
     (no_address_after_the_demotion, operations.move_is_a_switchover, ROLES),
 )

@@ -12,6 +12,7 @@ import itertools
 import json
 import os
 import sys
+import traceback
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -96,6 +97,9 @@ class Outside:
         server = os.uname().nodename
         await self.ask("swap", resource=resource, epoch=epoch, old=found, new=wanted, server=server)
         return new
+
+    def note_handover(self, resource: str, epoch: int) -> None:
+        """Do nothing, because no release is written here."""
 
     # -- `ports.disks.Consents`
 
@@ -231,6 +235,8 @@ async def main(server: str) -> None:
             said["result"] = await drive.obey(order)
         except (ResourceError, HostError, PermitExpired, ProbeUnavailable, SpecErrors) as error:
             said["error"] = f"{type(error).__name__}: {error}"
+        except Exception:  # noqa: BLE001 - else the test would wait for an answer in vain
+            said["error"] = traceback.format_exc()
         outside.send(said)
 
     outside.emit("ready")

@@ -1,4 +1,4 @@
-"""LVM on a mirror without a file system, with either engine, moved to the other server."""
+"""LVM on a mirror without a file system, with either engine, through a move and a power loss."""
 
 from collections.abc import Iterator
 
@@ -47,7 +47,8 @@ def cluster(pair: Pair, request: pytest.FixtureRequest) -> Iterator[Cluster]:
         side.open("".join(ocf("web", agent, given, **SLOW) for agent, given in USERS.items()))
     yield cluster
     for name, guest in cluster.guests.items():
-        cluster.crash(name)
+        if name in cluster.sides:
+            cluster.crash(name)
         guest.start()
         guest.wait()
 
@@ -75,7 +76,15 @@ def test_a_volume_group_moves_with_its_data(cluster: Cluster) -> None:
         two.activate(name.lower(), 6)
     assert cluster.has("n2", "first")
 
+    cluster.until_record("n1", "n2")
+    cluster.write("n2", "second")
+    cluster.crash("n2")
+    cluster.own("n1", 7)
+    for name in ("data", *USERS):
+        one.activate(name.lower(), 7)
+    assert cluster.has("n1", "first", "second")
+
     # A logical volume that is active but idle does not fail the stop.
-    two.deactivate("filesystem", 6)
-    two.deactivate("data", 6)
-    assert two.guest.run("dmsetup", "ls") == "No devices found\n"
+    one.deactivate("filesystem", 7)
+    one.deactivate("data", 7)
+    assert one.guest.run("dmsetup", "ls") == "No devices found\n"

@@ -167,7 +167,11 @@ def test_a_restarted_replica_leaves_the_choice_to_an_admin(lab: LabUnderTest) ->
     start_example(lab)
     all_can_take_over()
     lab.lab("bmc", "n2", "dead")
+    lab.output("n1", "ip", "route", "add", "blackhole", ADDRESS)
+    before = len(acknowledged(lab))
+    eventually(lambda: len(acknowledged(lab)) > before + 3, "only n3 confirms commits", WAIT_S)
     lab.lab("crash", "n2")
+    lab.output("n1", "ip", "route", "del", "blackhole", ADDRESS)
 
     def told() -> str:
         return in_process("why", "group/pg")[1]
@@ -180,8 +184,10 @@ def test_a_restarted_replica_leaves_the_choice_to_an_admin(lab: LabUnderTest) ->
     eventually(lambda: "n3 has restarted" in told(), "the group is blocked", WAIT_S)
     assert (roles(lab), "--accept-data-loss" in told()) == ("R-R", True)
 
+    # PAF would take n3 for the one that is behind.
     replayed = "select pg_last_wal_replay_lsn() - '0/0'"
-    best = max(("n1", "n3"), key=lambda name: int(sql(lab, name, replayed)[0]))
+    best = max(("n3", "n1"), key=lambda name: int(sql(lab, name, replayed)[0]))
     clusterctl("start", "group/pg", "--to", best, "--accept-data-loss")
+    assert roles(lab)[SERVERS.index(best)] == "P"
     serves_all_writes(lab)
     (lab.directory / "shared/enough").touch()

@@ -104,6 +104,45 @@ def test_an_address_follows_the_healthy_instances(lab: LabUnderTest) -> None:
     assert all(pids(lab, "7002"))
 
 
+def test_a_group_follows_an_attribute_and_stops_with_its_partner(lab: LabUnderTest) -> None:
+    """`pacemaker:ping` sets the attribute. The partner's only resource is a script everywhere."""
+    needs = {
+        "placement": [{"attribute": "pingd", "atLeast": 1}],
+        "after": [{"group": "base", "whenStopped": "stop"}],
+    }
+    ping = {"host_list": "10.77.2.99", "attempts": 1, "timeout": 2, "dampen": "0s"}
+    scripts = {
+        "start": {"text": "#!/bin/sh\ntouch /run/base\n"},
+        "stop": {"text": "#!/bin/sh\nrm -f /run/base\n"},
+    }
+    lab.output("client", "sh", "-c", "ip address add 10.77.2.99/32 dev lo")
+    agent = {"agent": "pacemaker:ping", "parameters": ping, "monitorInterval": "1s"}
+    apply(
+        lab,
+        [
+            {"kind": "Group", "metadata": {"name": "links"}, "spec": {}},
+            resource("ping", "links", type="ocf", runs="everywhere", **agent),
+            {"kind": "Group", "metadata": {"name": "base"}, "spec": {}},
+            resource("marker", "base", type="script", runs="everywhere", **scripts),
+            {"kind": "Group", "metadata": {"name": "app"}, "spec": needs},
+            resource("app-address", "app", type="floating-ip", address="10.77.2.102/24"),
+        ],
+    )
+    until("the group starts", lambda: len(holders(lab, "10.77.2.102")) == 1)
+    assert all(lab.run(name, "test", "-e", "/run/base")[0] == 0 for name in SERVERS)
+    (first,) = holders(lab, "10.77.2.102")
+    lab.output(first, "ip", "route", "add", "blackhole", "10.77.2.99")
+    until("the group leaves", lambda: holders(lab, "10.77.2.102") not in ([], [first]))
+    assert "attribute pingd is 0" in clusterctl("why", "group/app").stdout
+
+    clusterctl("stop", "base")
+    until("it stops with its partner", lambda: not holders(lab, "10.77.2.102"))
+    clusterctl("start", "base")
+    until("it starts again", lambda: len(holders(lab, "10.77.2.102")) == 1)
+    for group in ("app", "base", "links"):
+        clusterctl("stop", group)
+
+
 def test_one_primary_through_a_move_a_drain_and_a_crash(lab: LabUnderTest) -> None:
     apply(lab, DATABASE)
     until("n1 is primary", lambda: (roles(lab), holders(lab, "10.77.2.101")) == ("PUU", ["n1"]))

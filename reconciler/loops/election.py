@@ -1,0 +1,47 @@
+"""Keeps the facts current by which `decide.roles.election` judges a failover."""
+
+from reconciler.crm_tools.commands import Change
+from reconciler.decide.records.roles import InstanceRole
+from reconciler.decide.roles import election, instances
+from reconciler.decide.servers.membership import session_proven
+from reconciler.decide.snapshot import Snapshot
+from reconciler.loops.crm_tools import store_change
+from reconciler.loops.state import AgentState
+
+
+class ElectionFacts:
+    """`has_followed` means that this server's replica has run beside a primary since its start.
+
+    The status report carries it. An attribute only preserves it through a restart of the agent.
+    """
+
+    def __init__(self, state: AgentState, group: str, resource: str) -> None:
+        self._state, self._group, self._resource = state, group, resource
+        self.has_followed, self._is_adopted = False, False
+
+    def role_has_changed(self, old: InstanceRole) -> None:
+        self.has_followed, self._is_adopted = False, old is InstanceRole.UNKNOWN
+
+    async def review(self, snapshot: Snapshot, role: InstanceRole) -> bool:
+        """Update the facts, and return whether one was stored."""
+        group, me, name = self._group, snapshot.me, f"followed-{self._resource}"
+        if not election.elects(snapshot, group) or role is InstanceRole.UNKNOWN:
+            return False
+        is_stored = name in instances.attributes_of(snapshot, me)
+        is_led = instances.has_live_owner(snapshot, group)
+        follows = is_led and instances.follows_a_primary(snapshot, group)
+        is_new = role is InstanceRole.REPLICA and not self.has_followed
+        if is_new and (follows or (self._is_adopted and is_stored)):
+            self.has_followed = True
+            self._state.wake()
+        changes = []
+        if is_stored != self.has_followed:
+            changes.append(Change(me, name, "true" if self.has_followed else None, kept=False))
+        if role is InstanceRole.PRIMARY:
+            score = f"master-{self._resource}"
+            changes += [
+                Change(s, score, None, True) for s in election.stale_scores(snapshot, group)
+            ]
+        if not changes or not session_proven(snapshot):
+            return False
+        return not await store_change(self._state, snapshot, self._resource, changes[0])
