@@ -54,7 +54,7 @@ _BY_PAGE = {
             "Choose a value of `runs` that the type and the agent support, give each resource with "
             "roles its own group, and let instances depend only on instances."
         ),
-        "E0211": "Keep the resource's name. Its group can be renamed.",
+        "E0211": "Keep the resource's name. Change its group only after an orderly stop.",
         "W0648": "Remove the parameter, unless availability matters more than the last commits.",
         "W0649": "Give each instance files of its own, and probe it on a local address.",
         "W0647": "Set `runs: primary-replica`, unless you want one instance and no replication.",

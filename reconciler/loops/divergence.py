@@ -7,6 +7,7 @@ timeline. It is marked until its agent scores it again as the replica of another
 from reconciler.crm_tools.commands import Change
 from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles import instances
+from reconciler.decide.roles.by_hand import switched_to, switchover_mark
 from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.crm_tools import store_change
@@ -33,7 +34,7 @@ class Divergence:
         return self._resource in self._state.possible_rivals
 
     def has_rival(self, snapshot: Snapshot | None) -> bool:
-        """Return whether a promotion now would rival a primary. A pause permits switchovers."""
+        """Return whether a promotion now would rival a primary. Not so in maintenance mode."""
         if snapshot is None:
             return self.is_possible
         is_paused = pause_of_group(snapshot, self._group) is not None
@@ -49,6 +50,17 @@ class Divergence:
         self._scored_at = None
         self._unwritten = [self._mark("true" if self._is_rival else None)]
         await self._write(snapshot)
+
+    async def note_switchover(self, snapshot: Snapshot | None) -> None:
+        """Note a new primary in maintenance mode, so that the group can follow it."""
+        if snapshot is None or not instances.has_one_primary(snapshot, self._group):
+            return
+        if pause_of_group(snapshot, self._group) is not None:
+            self._unwritten.append(self._switchover("true"))
+            await self._write(snapshot)
+
+    def _switchover(self, value: str | None) -> Change:
+        return Change(self._state.me, switchover_mark(self._resource), value, kept=False)
 
     async def drop_score(self, snapshot: Snapshot) -> None:
         """Remove the score, so that only a later one removes the mark.
@@ -68,6 +80,9 @@ class Divergence:
         instance a score of its own.
         """
         group, me = self._group, snapshot.me
+        is_switched = switchover_mark(self._resource) in instances.attributes_of(snapshot, me)
+        if is_switched and not self._unwritten and switched_to(snapshot, group) != me:
+            self._unwritten.append(self._switchover(None))
         is_marked = not self._unwritten and instances.has_diverged(snapshot, group, me)
         points = instances.score(snapshot, group, me) if is_marked else None
         is_scored = role is InstanceRole.REPLICA and points is not None and points >= 0

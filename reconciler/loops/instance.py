@@ -12,7 +12,9 @@ from functools import partial
 from reconciler.decide.local.elsewhere import has_run
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records.roles import InstanceRole, Intent, Stage
+from reconciler.decide.roles.by_hand import switched_to
 from reconciler.decide.roles.changes import Notice
+from reconciler.decide.roles.election import elects, why_promotion_is_unsafe
 from reconciler.decide.roles.instances import (
     hides_primary,
     primaries,
@@ -100,6 +102,8 @@ class Instance:
                 self._divergence.set_possible(is_possible=had_rival)
             elif role is InstanceRole.PRIMARY and self.may_have_diverged:
                 await self._mark_diverged()  # before the role is reported, and wins a grant
+            elif role is InstanceRole.PRIMARY and self.role not in (role, InstanceRole.UNKNOWN):
+                await self._divergence.note_switchover(self._state.snapshot())
             self._checked_at = self._state.clock.now() if permit else float("-inf")
             self.set_role(role)
         return role
@@ -176,6 +180,9 @@ class Instance:
             is_single = self.resource.spec.runs != ALL_PRIMARY
             if is_single and notice and (left := set(rivals) - {me, *notice.intent.demote}):
                 raise PermitExpired(f"the instance on {min(left)} is still a primary")
+            snapshot = self._state.snapshot() if notice else None
+            if snapshot and (why := why_promotion_is_unsafe(snapshot, self.group, roles)):
+                raise ResourceError(why, retry=False)
             try:
                 await self.driver.run_action("promote", permit, self._list_processes)
             except BaseException:  # also a cancellation: the promotion may still complete
@@ -344,6 +351,8 @@ class Instance:
             elif is_primary and not holds_role and _is_usurped(snapshot, self.group, self.name):
                 await self.depose(snapshot)
             else:
+                if is_primary and holds_role and elects(snapshot, self.group):
+                    await self.changes.note_primary()
                 monitor_s = (await self.driver.role_timing()).monitor_s
                 await self._divergence.review(snapshot, self.role, monitor_s)
         except ResourceError as error:
@@ -396,6 +405,8 @@ def _is_usurped(snapshot: Snapshot, group: str, resource: str) -> bool:
     stored = snapshot.ownerships.get(group)
     release = snapshot.releases.get(group)
     if stored is None or not has_run(snapshot, group, resource):
+        return False
+    if switched_to(snapshot, group) == snapshot.me:
         return False
     is_released = release is not None and release.record.epoch >= stored.record.epoch
     return stored.record.owner != snapshot.me or is_released

@@ -12,7 +12,7 @@ from typing import Any
 from reconciler.decide.records.roles import InstanceRole, Intent, RoleChange, Stage
 from reconciler.decide.roles import changes
 from reconciler.decide.roles.changes import Notice, notice_of
-from reconciler.decide.servers.membership import common_schema
+from reconciler.decide.servers.membership import common_schema, session_proven
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.act import wait_for
 from reconciler.loops.state import AgentState
@@ -221,6 +221,13 @@ class RoleChanges:
                 state.cache.put(name, item, result.revision)
             state.wake()
         return result.succeeded
+
+    async def note_primary(self) -> None:
+        """Record this primary if its step has not, as after an adoption or a crash of the agent."""
+        known, snapshot = self._known(), self._state.snapshot()
+        is_due = not known.actor and known.primary != self._state.me
+        if is_due and snapshot is not None and session_proven(snapshot):
+            await self._write(known, primary=self._state.me, finished=())
 
     # -- the steps of other servers -------------------------------------------------------------
 

@@ -52,6 +52,7 @@ async def check_agents(
         said = {server: answers[server] for server in servers if server in answers}
         found += _problems(item, spec, said)
         found += _data_risks(item, spec, proposal)
+        found += _leaves_an_election(item, spec, proposal, records)
     found = list(dict.fromkeys(found))
     found.sort(key=lambda p: (p.file, p.line, p.column, p.path, p.code, p.message))
     if errors := errors_of(found):
@@ -107,6 +108,22 @@ def _data_risks(item: LoadedObject, spec: Ocf, proposal: Proposal) -> Iterator[S
                 f"new name it could promote an outdated one; keep the name {name}"
             )
             yield item.problem(("metadata", "name"), text, "E0211")
+
+
+def _leaves_an_election(
+    item: LoadedObject, spec: Ocf, proposal: Proposal, records: StoredRecords
+) -> Iterator[SpecProblem]:
+    """Refuse a new group while the old one is the only record that a primary was lost."""
+    old = proposal.old.resources.get(item.ref.name)
+    if old is None or old.spec.group == spec.group or not spec.elects_among_replicas:
+        return
+    change, owned = records.changes.get(old.spec.group), records.groups.get(old.spec.group)
+    if change is not None and change.primary and (owned is None or owned.owner is None):
+        text = (
+            f"the primary on {change.primary} was lost, and has no successor yet; start group "
+            f"{old.spec.group} and stop it again before you change the group"
+        )
+        yield item.problem(("spec", "group"), text, "E0211")
 
 
 def _database(spec: Ocf) -> tuple[str, str]:

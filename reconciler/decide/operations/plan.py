@@ -225,8 +225,9 @@ def _refusal(
     places = places_of(snapshot)
     is_start = operation.kind is OperationKind.START
     placing = Placing(places=places, previous=owner, by_operator=True, instances=not is_start)
-    if operation.forced and why_group_is_stopped(snapshot, name) is None:
-        placing = replace(placing, instances=True)  # the chosen replica must run
+    doubt = why_election_is_unsafe(snapshot, name)
+    if (doubt or operation.forced) and why_group_is_stopped(snapshot, name) is None:
+        placing = replace(placing, instances=True)  # the start would wait in vain
     found = candidates(snapshot, name, replace(placing, forced=operation.forced))
     if operation.kind is OperationKind.MOVE:
         found = tuple(_taking_along(snapshot, name, c, places) for c in found)
@@ -244,7 +245,7 @@ def _refusal(
     who = operation.to or "no other server"
     verb = "cannot" if operation.to else "can"
     text = f"{who} {verb} run group {name} ({said or 'the group lists no other server'})"
-    if not operation.forced and why_election_is_unsafe(snapshot, name) is not None:
+    if doubt and not operation.forced:
         return False, Advice(text, forced_start(name))
     if places.on.get(leader, operation.to) != operation.to:  # the leader chooses the server
         to = f" --to {operation.to}" if operation.to else ""

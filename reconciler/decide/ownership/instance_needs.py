@@ -9,6 +9,7 @@ from reconciler.decide.ownership.selection import mismatches
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records import Candidate, Cause, Ownership, Phase
 from reconciler.decide.roles import instances
+from reconciler.decide.roles.by_hand import switched_to
 from reconciler.decide.roles.election import why_election_is_unsafe
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import clock_time
@@ -98,6 +99,8 @@ def unsuitable_owner(case: GroupCase, record: Ownership) -> Cause | GroupPlan | 
     """
     snapshot, group, owner = case.snapshot, case.name, record.owner or ""
     is_primary = instances.has_one_primary(snapshot, group)
+    if (chosen := switched_to(snapshot, group)) is not None:
+        return Cause(f"{chosen} was promoted by hand in maintenance mode")
     if is_primary and (instances.score(snapshot, group, owner) or 0.0) < 0:
         return Cause(f"on {owner}, {instances.why_unpromotable(snapshot, group, owner)}")
     needed = instances.needed_by(snapshot, group)

@@ -224,7 +224,7 @@ class _Choice:
         obstacle = obstacle or next(iter(mismatches(snapshot, group, server, "require")), None)
         if placing.instances:
             obstacle = obstacle or ruled_out_by_instances(snapshot, group, server)
-        if server not in (placing.forced, lost_primary(snapshot, group)):
+        if placing.instances and server not in (placing.forced, lost_primary(snapshot, group)):
             obstacle = obstacle or why_election_is_unsafe(snapshot, group)
         obstacle = obstacle or would_lose(snapshot, group, server)
         obstacle = obstacle or _obstacle(snapshot, group, placing, server, planned, faulty)

@@ -4,9 +4,12 @@ With quorum commit, each commit is on one replica, but on no particular one. PAF
 replicas what they have received, and one that has restarted since understates that.
 """
 
+from collections.abc import Mapping
+
 from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles.instances import (
     has_diverged,
+    primaries,
     role_of,
     score,
     status_of,
@@ -44,7 +47,28 @@ def why_election_is_unsafe(snapshot: Snapshot, group: str) -> str | None:
     """Explain why promoting a replica could lose acknowledged commits; None if it could not."""
     if (lost := lost_primary(snapshot, group)) is None:
         return None
-    servers = snapshot.specs.servers_of(group)
+    if len([s for s in primaries(snapshot, group) if not has_diverged(snapshot, group, s)]) == 1:
+        return None  # an operator has chosen it by hand
+    roles = {s: role_of(snapshot, group, s) for s in snapshot.specs.servers_of(group)}
+    return _doubt(snapshot, group, lost, roles)
+
+
+def why_promotion_is_unsafe(
+    snapshot: Snapshot, group: str, roles: Mapping[str, InstanceRole]
+) -> str | None:
+    """Judge the election again, by the `roles` that have answered right before the promotion."""
+    change = snapshot.changes.get(group)
+    lost = change.record.primary if change and elects(snapshot, group) else ""
+    if lost in ("", snapshot.me) or is_overruled(snapshot, group):
+        return None
+    return _doubt(snapshot, group, lost, roles)
+
+
+def _doubt(
+    snapshot: Snapshot, group: str, lost: str, roles: Mapping[str, str | None]
+) -> str | None:
+    # A server that was removed from the group counts for as long as it has a score.
+    servers = sorted(snapshot.specs.servers)
     others = [s for s in servers if s != lost and not has_diverged(snapshot, group, s)]
     scored = [
         server
@@ -52,7 +76,7 @@ def why_election_is_unsafe(snapshot: Snapshot, group: str) -> str | None:
         if why_unpromotable(snapshot, group, server) is None
         if score(snapshot, group, server) != OUTVOTED
     ]
-    running = [s for s in others if role_of(snapshot, group, s) == InstanceRole.REPLICA]
+    running = [server for server in others if roles.get(server) == InstanceRole.REPLICA]
     for server in scored if len({*scored, *running}) > 1 else ():
         status = status_of(snapshot, group, server)
         if server not in running or status is None:
@@ -84,7 +108,7 @@ def stale_scores(snapshot: Snapshot, group: str) -> list[str]:
         return []
     return [
         server
-        for server in snapshot.specs.servers_of(group)
+        for server in sorted(snapshot.specs.servers)
         if standing(snapshot, server) in (Standing.FENCED, Standing.OFFLINE)
         if why_unpromotable(snapshot, group, server) is None
     ]

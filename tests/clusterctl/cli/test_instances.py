@@ -25,6 +25,7 @@ from reconciler.decide.records import (
     Wanted,
 )
 from reconciler.decide.records.agent_metadata import Attributes
+from reconciler.decide.records.maintenance import Pause, pause_name
 from reconciler.decide.records.readiness import Lack, LackCode, ServerReadiness
 from reconciler.decide.records.roles import RoleChange
 from reconciler.decide.snapshot import Stored, resource_digest
@@ -265,6 +266,20 @@ def test_only_a_lost_primary_needs_all_its_replicas(db: FakeCluster) -> None:
             return (await client.post("/api/v1/operations/plan", json=asked)).text
 
     assert '"startsOn":"n3"' in asyncio.run(planned_move()).replace(" ", "")
+
+
+def test_the_group_is_not_renamed_while_a_lost_primary_has_no_successor(db: FakeCluster) -> None:
+    db.put(KEYS.change("db"), RoleChange(group="db", primary="n1"))
+    db.put(KEYS.group("db"), Ownership(group="db", epoch=1, wanted=Wanted.OFFLINE))
+    renamed = DB.replace("name: db}", "name: sql}").replace("group: db", "group: sql")
+    assert "has no successor yet" in db.run("plan", "-f", db.file("new.yaml", renamed)).err
+
+
+def test_resume_warns_of_a_second_primary(db: FakeCluster) -> None:
+    db.put(KEYS.pause(pause_name("group/db")), Pause(target="group/db", for_s=600.0, revision=2))
+    instance(db, "n2", "primary")
+    told = db.run("--timeout", "1s", "resume", "db", "--dry-run")
+    assert "the primary on n2 will be demoted" in told.out, told.err
 
 
 def test_accepting_the_loss_of_commits_needs_a_server(db: FakeCluster) -> None:

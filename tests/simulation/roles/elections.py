@@ -4,15 +4,19 @@ import asyncio
 from dataclasses import replace
 
 from reconciler.decide.records import OperationKind
+from reconciler.decide.records.maintenance import Pause, pause_name
+from reconciler.decide.records.roles import RoleChange
 from tests.simulation.roles.steps import (
     ROLES,
     actions,
     begin,
+    change_group,
     kill,
     promote_by_hand,
     reach,
     roles,
     stays,
+    succeed,
     until_action,
     until_told,
 )
@@ -148,7 +152,99 @@ async def dead_replica_loses_its_score(cluster: SimCluster) -> None:
     await until(cluster, is_removed, "the primary removes the score")
 
 
+async def replica_dies_between_the_grant_and_the_promotion(cluster: SimCluster) -> None:
+    await begin(cluster)
+    await asyncio.sleep(3.0)
+    cluster.world.hosts["n1"].bmc = "dead"
+    cluster.set_power("n1", False)
+    await asyncio.sleep(15.0)
+    cluster.operate(OperationKind.CONFIRM_FENCE, "server/n1", boot_id="n1-boot-1")
+    await until(cluster, lambda: cluster.owner("a") == "n2", "the grant")
+    cluster.hang_agent("n3")
+    await asyncio.sleep(40.0)
+    expect("promote n2" not in actions(cluster), f"n2 is not promoted: {actions(cluster)}")
+    cluster.unhang_agent("n3")
+
+
+async def agent_dies_in_a_promotion(cluster: SimCluster) -> None:
+    """The record must still come to name the new primary, or its loss would go unnoticed."""
+    await begin(cluster)
+    await asyncio.sleep(3.0)
+    cluster.world.database.action_s["promote"] = 0.5
+    cluster.set_power("n1", False)
+    await until_action(cluster, "n2", "promote")
+    cluster.crash_agent("n2")
+    await reach(cluster, "RPR", "n2")
+    await asyncio.sleep(15.0)
+    stored = cluster.world.state.get(cluster.keys.change("a"))
+    expect(RoleChange.from_bytes(stored.value).primary == "n2", "the record names n2")
+    await succeed(cluster, OperationKind.MOVE, to="n3")
+
+
+async def removal_does_not_lift_the_block(cluster: SimCluster) -> None:
+    await _lose_the_primary_while_n3_restarts(cluster)
+    change_group(cluster, "a", servers=["n1", "n2"])
+    await stays(cluster, lambda: roles(cluster)[1], "the role of n2", 20.0)
+
+
+async def blocked_group_is_stopped_and_started(cluster: SimCluster) -> None:
+    await _lose_the_primary_while_n3_restarts(cluster)
+    await succeed(cluster, OperationKind.STOP)
+    await reach(cluster, "---", None)
+    cluster.operate(OperationKind.START, "group/a")
+    await reach(cluster, "-RR", None)
+    await stays(cluster, lambda: roles(cluster), "every role", 20.0)
+    cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
+    await reach(cluster, "-RP", "n3")
+
+
+async def _pause(cluster: SimCluster) -> str:
+    await begin(cluster)
+    key = cluster.keys.pause(pause_name("group/a"))
+    cluster.store(key, Pause(target="group/a", for_s=600.0).to_bytes())
+    await asyncio.sleep(3.0)
+    return key
+
+
+async def _resume_keeps_n3(cluster: SimCluster, pause: str, wanted: str) -> None:
+    promote_by_hand(cluster, "n3")
+    await asyncio.sleep(5.0)
+    cluster.remove(pause)
+    await reach(cluster, wanted, "n3")
+    expect("demote n3" not in actions(cluster), f"n3 keeps its writes: {actions(cluster)}")
+
+
+async def switchover_in_a_pause_is_kept(cluster: SimCluster) -> None:
+    pause = await _pause(cluster)
+    cluster.world.set_primary("n1", "pg@n1", is_primary=False, by_hand=True)
+    await _resume_keeps_n3(cluster, pause, "RRP")
+    await succeed(cluster, OperationKind.MOVE, to="n1")
+    promote_by_hand(cluster, "n3")
+    await reach(cluster, "PRR", "n1")
+
+
+async def primary_is_stopped_and_replaced_in_a_pause(cluster: SimCluster) -> None:
+    pause = await _pause(cluster)
+    kill(cluster, "n1")
+    await _resume_keeps_n3(cluster, pause, "RRP")
+
+
+async def lost_primary_is_replaced_in_a_pause(cluster: SimCluster) -> None:
+    pause = await _pause(cluster)
+    cluster.world.hosts["n1"].bmc = "dead"
+    cluster.set_power("n1", False)
+    await _confirm(cluster, "n1")
+    await _resume_keeps_n3(cluster, pause, "-RP")
+
+
 STORIES = (
+    (replica_dies_between_the_grant_and_the_promotion, ELECTING),
+    (agent_dies_in_a_promotion, ELECTING),
+    (removal_does_not_lift_the_block, ELECTING),
+    (blocked_group_is_stopped_and_started, ELECTING),
+    (switchover_in_a_pause_is_kept, ROLES),
+    (primary_is_stopped_and_replaced_in_a_pause, ELECTING),
+    (lost_primary_is_replaced_in_a_pause, ELECTING),
     (successor_was_promoted_by_hand, ROLES),
     (other_replica_was_promoted_by_hand, ROLES),
     (destination_was_promoted_by_hand, ROLES),

@@ -110,7 +110,7 @@ def test_a_group_follows_an_attribute_and_stops_with_its_partner(lab: LabUnderTe
         "placement": [{"attribute": "pingd", "atLeast": 1}],
         "after": [{"group": "base", "whenStopped": "stop"}],
     }
-    ping = {"host_list": "10.77.2.99", "attempts": 1, "timeout": 2, "dampen": "0s"}
+    ping = {"host_list": "10.77.2.99", "attempts": 1, "timeout": 2, "dampen": 0}
     scripts = {
         "start": {"text": "#!/bin/sh\ntouch /run/base\n"},
         "stop": {"text": "#!/bin/sh\nrm -f /run/base\n"},
