@@ -7,7 +7,7 @@ import pytest
 from tests.support.guests.marks import guest_test
 from tests.support.lab.groups import ocf
 from tests.system.guests.drbd_setup import SPEC, Cluster
-from tests.system.guests.driving import Refused
+from tests.system.guests.driving import Driving, Refused
 from tests.system.guests.fixtures import Pair
 
 pytestmark = guest_test
@@ -53,13 +53,28 @@ def cluster(pair: Pair, request: pytest.FixtureRequest) -> Iterator[Cluster]:
         guest.wait()
 
 
+def start(side: Driving, epoch: int, *names: str) -> None:
+    """An emulated guest may need longer to load the probe process than the product allows."""
+
+    def has_started(name: str) -> bool:
+        try:
+            side.activate(name.lower(), epoch)
+        except Refused as refusal:
+            if "the probe process hung" not in str(refusal):
+                raise
+            return False
+        return True
+
+    for name in names:
+        side.guest.until(f"starts {name}", lambda _, name=name: has_started(name))
+
+
 def test_a_volume_group_moves_with_its_data(cluster: Cluster) -> None:
     one, two = cluster.sides["n1"], cluster.sides["n2"]
     cluster.own("n1", 5)
     one.activate("data", 5)
     one.guest.shell(MAKE)
-    for agent in USERS:
-        one.activate(agent.lower(), 5)
+    start(one, 5, *USERS)
     cluster.write("n1", "first")
     cluster.until_record("n1", "n2")
     assert two.guest.attempt("test", "-L", PATH).code != 0
@@ -72,16 +87,14 @@ def test_a_volume_group_moves_with_its_data(cluster: Cluster) -> None:
     assert one.guest.attempt("test", "-L", PATH).code != 0
 
     cluster.own("n2", 6)
-    for name in ("data", *USERS):
-        two.activate(name.lower(), 6)
+    start(two, 6, "data", *USERS)
     assert cluster.has("n2", "first")
 
     cluster.until_record("n1", "n2")
     cluster.write("n2", "second")
     cluster.crash("n2")
     cluster.own("n1", 7)
-    for name in ("data", *USERS):
-        one.activate(name.lower(), 7)
+    start(one, 7, "data", *USERS)
     assert cluster.has("n1", "first", "second")
 
     # A logical volume that is active but idle does not fail the stop.
