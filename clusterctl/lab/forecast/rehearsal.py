@@ -18,6 +18,7 @@ from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.settings import Choice
+from clusterctl.forecast.instances import assumed_attributes
 from clusterctl.forecast.model import Model, longest_silence_s
 from clusterctl.forecast.outcome import GroupOutcome, Outcome, simulate, story_of
 from clusterctl.forecast.scenario import Faults, Subject
@@ -128,6 +129,9 @@ class Rehearsal:
         specs, records = self._subject.specs, self._subject.records
         cold = simulate(Subject(specs, dict.fromkeys(specs.servers, True), 0.0), Faults())
         starting = {group.name for group in cold.groups if group.serves}
+        if records is not None and assumed_attributes(specs):
+            # The lab has the real attributes, with which a group may have no server.
+            starting &= {name for name, one in records.groups.items() if one.owner}
         await client.until(
             lambda: starting <= client.serving, "the lab's placeholder services did not start"
         )

@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 from ruamel.yaml import YAML
 
 from clusterctl.client.failure import UsageError
+from clusterctl.forecast.instances import assumed_attributes
 from clusterctl.forecast.scenario import Faults, addresses_of, network_of
 from clusterctl.lab import handover, plan
 from clusterctl.lab.faults import Cut
@@ -46,6 +47,7 @@ class StandIns:
 
     def __init__(self, specs: Specs, records: StoredRecords | None = None) -> None:
         self._specs, self._records = specs, records or StoredRecords()
+        self._assumed = assumed_attributes(specs) if records is None else {}
         self.names = {name: f"n{number}" for number, name in enumerate(sorted(specs.servers), 1)}
         following = {name for name, pairing in specs.pairings.items() if pairing.follows}
         self.groups = sorted(g for g in specs.groups.keys() - following if not is_instance(g))
@@ -195,7 +197,8 @@ class StandIns:
                 name
                 for name in servers
                 if not rule.mismatch(
-                    specs.servers[name].metadata.labels, attributes_on(name, self._records)
+                    specs.servers[name].metadata.labels,
+                    self._assumed | attributes_on(name, self._records),
                 )
             }
             yield f"{prefix}-{number}", rule.rule, matching

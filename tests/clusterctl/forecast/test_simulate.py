@@ -154,6 +154,15 @@ def test_a_lab_follows_instances_labels_attributes_and_scores(
     assert after == {"db": successor, "shop": ["n3"]}
 
 
+def test_a_lab_from_files_assumes_the_attributes_as_simulate_does() -> None:
+    given = site("placement: [{attribute: pingd, atLeast: 1}]", "")
+    real = specs_of(load([Source("s", given.encode())], Registry.discover()), 1)
+    lab = plan.Plan(Path(), "lab", 0, "/python", Path(), Path(), (), (), plan.make_nodes(0, 3))
+    texts = StandIns(real).texts(lab)
+    assert '"label": "rehearsal-0-0"' in texts["Group/shop"]
+    assert '"rehearsal-0-0": "met"' in texts["Server/n1"]
+
+
 def test_a_move_by_the_files_themselves_is_named(cluster: FakeCluster) -> None:
     bring_online(cluster)
     elsewhere = cluster.file("web.yaml", spec("Group", "web", "{servers: [n3]}"))
