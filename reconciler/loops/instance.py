@@ -16,9 +16,7 @@ from reconciler.decide.roles.by_hand import switched_to
 from reconciler.decide.roles.changes import Notice
 from reconciler.decide.roles.election import elects, why_promotion_is_unsafe
 from reconciler.decide.roles.instances import (
-    hides_primary,
     primaries,
-    role_of,
     score,
     why_unpromotable,
 )
@@ -27,6 +25,7 @@ from reconciler.decide.servers.pause import pause_of_group, pause_revision
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.divergence import Divergence
 from reconciler.loops.election import ElectionFacts
+from reconciler.loops.joining import join
 from reconciler.loops.role_changes import RoleChanges, Step
 from reconciler.loops.state import AgentState
 from reconciler.ports.driver import Permit, PermitExpired, ResourceError, ResourceState
@@ -345,7 +344,7 @@ class Instance:
         try:
             if self.resource.spec.runs == ALL_PRIMARY:
                 if points is not None and points >= 0 and self.role is InstanceRole.REPLICA:
-                    await self._join(snapshot, permit)
+                    await join(self._state, self, snapshot, permit)
                 elif points is not None and points < 0 and is_primary:
                     await self.end_role(Intent(demote=(me,)))
             elif is_primary and not holds_role and _is_usurped(snapshot, self.group, self.name):
@@ -359,45 +358,11 @@ class Instance:
             self.needs_restart, self.has_failed = str(error), True
             self._tell()
 
-    async def _join(self, snapshot: Snapshot, permit: Permit) -> None:
-        """Promote an `all-primary` instance. The first one is promoted alone.
-
-        Two that start together, each without seeing a primary, could found separate clusters.
-        """
-        state, me = self._state, self._state.me
-        if hides_primary(snapshot, self.group):
-            return
-        if _has_primary(snapshot, self.group) or (await self.driver.role_timing()).notify_s:
-            await self.promote(permit)  # notifications order the steps anyway
-            return
-        async with self.changes.alone(Step("promote", Intent(promote=(me,)), 0.0, permit.is_valid)):
-            now = state.snapshot()
-            if now is None or _has_primary(now, self.group) or pause_of_group(now, self.group):
-                return
-            if hides_primary(now, self.group):
-                return
-            try:
-                if why_unpromotable(now, self.group, me) is None:
-                    await self.promote(permit)
-            except ResourceError:
-                await self.stop(self.epoch, restarts=True)  # it may have founded a cluster
-                raise
-            # The next one's agent looks for this primary in the status reports.
-            while self.role is InstanceRole.PRIMARY and permit.is_valid():
-                if (now := state.snapshot()) is None or _has_primary(now, self.group):
-                    return
-                await state.clock.sleep(TICK_S)
-
     async def is_up(self) -> bool:
         """Return whether the instance is started and healthy."""
         if self.permit is None or self.needs_restart or not self.role.is_running:
             return False
         return (await self.driver.observe()).state is ResourceState.ACTIVE
-
-
-def _has_primary(snapshot: Snapshot, group: str) -> bool:
-    roles = (role_of(snapshot, group, server) for server in snapshot.specs.servers_of(group))
-    return InstanceRole.PRIMARY in roles
 
 
 def _is_usurped(snapshot: Snapshot, group: str, resource: str) -> bool:

@@ -126,7 +126,6 @@ def test_a_lab_gets_addresses_and_ports_but_no_program_and_no_device() -> None:
     [
         ("everywhere", "{label: zone, values: [own]}", {}, ["n3"]),
         ("all-primary", "{attribute: own, atLeast: 1}", {"own": "1 0 2"}, ["n3"]),
-        ("everywhere", "{attribute: own}", {}, []),
         ("primary-replica", "", {}, ["n2"]),
         ("primary-replica", "", {"master-pg": "9 1 5"}, ["n3"]),
         ("primary-replica", "", {"master-pg": "9 -1 -INFINITY"}, []),
@@ -161,6 +160,9 @@ def test_a_lab_from_files_assumes_the_attributes_as_simulate_does() -> None:
     texts = StandIns(real).texts(lab)
     assert '"label": "rehearsal-0-0"' in texts["Group/shop"]
     assert '"rehearsal-0-0": "met"' in texts["Server/n1"]
+    # A real cluster without the attribute gets one that no lab server has.
+    texts = StandIns(real, StoredRecords()).texts(lab)
+    assert '"attribute": "rehearsal-0-0"' in texts["Group/shop"]
 
 
 def test_a_move_by_the_files_themselves_is_named(cluster: FakeCluster) -> None:

@@ -24,6 +24,7 @@ from tests.simulation.roles.steps import (
     roles,
     stays,
     succeed,
+    until_action,
     until_told,
     versions,
 )
@@ -302,6 +303,22 @@ async def failed_first_promotion_is_stopped_first(cluster: SimCluster) -> None:
     await until(cluster, lambda: roles(cluster) == "PPP", "all are promoted", within_s=90.0)
 
 
+async def joining_ends_when_the_primaries_are_gone(cluster: SimCluster) -> None:
+    database = cluster.world.database
+    database.notifies, database.patient = False, {"n3"}
+    database.scores |= {"n2": None, "n3": None}
+    power_on(cluster)
+    await reach(cluster, "PRR", "n1", within_s=90.0)
+    database.scores["n3"] = "10"
+    await until_action(cluster, "n3", "promote")
+    await stays(cluster, lambda: actions(cluster, "n3"), "the promotion", 30.0)
+    database.scores["n1"] = "-1"
+    await until_action(cluster, "n3", "stop")
+    database.patient.clear()
+    database.scores.clear()
+    await until(cluster, lambda: roles(cluster) == "PPP", "all are promoted", within_s=90.0)
+
+
 async def lost_first_primary_holds_the_others_back(cluster: SimCluster) -> None:
     """It may have founded a cluster, which the others cannot see until it is proven off."""
     database = cluster.world.database
@@ -433,6 +450,7 @@ STORIES = (
     (lost_first_primary_holds_the_others_back, PEERS),
     (failed_first_promotion_is_stopped_first, PEERS),
     (resume_waits_for_a_definite_role, ROLES),
+    (joining_ends_when_the_primaries_are_gone, PEERS),
     (promotion_is_declined, PEERS),
     (another_group_needs_an_instance, CLONES),
     (runs_changes, ROLES),

@@ -20,6 +20,7 @@ class Database:
     `deposes`: while it is a primary, this server's monitor gives the other one a negative score.
     `declines`: on these servers a promotion reports a success and does nothing, as `galera` can.
     `unanswered`: on these servers the monitor times out.
+    `patient`: on these servers a promotion neither ends nor times out.
     `actions` records (server, action, notice) at the beginning of each.
     """
 
@@ -33,4 +34,5 @@ class Database:
     unanswered: set[str] = field(default_factory=set)
     notifies: bool = True
     monitor_s: float = 2.0
+    patient: set[str] = field(default_factory=set)
     actions: list[tuple[str, str, Notice | None]] = field(default_factory=list)

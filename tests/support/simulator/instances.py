@@ -166,6 +166,8 @@ class SimInstance(SimProgram):
             await self._refuse_if_behind(notice)
         if action == "promote" and self._server in database.declines:
             return
+        if action == "promote" and self._server in database.patient:
+            await asyncio.Event().wait()
         took = database.action_s.get(action, 0.01 + self._world.rng.random() * 0.05)
         if action == "promote" and self._server in database.late_s:
             self._later(database.late_s[self._server], _Action(self._running), action)
