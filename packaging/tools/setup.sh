@@ -103,6 +103,7 @@ missing_packages() {
   [ -d /usr/lib/ocf/resource.d/heartbeat ] || printf 'resource-agents '
   [ -e /usr/lib/ocf/resource.d/pacemaker/Stateful ] || printf 'pacemaker-resource-agents '
   [ -e /usr/lib/ocf/resource.d/heartbeat/pgsqlms ] || printf 'resource-agents-paf '
+  have ping || printf 'iputils-ping '
   [ "$wish" = long ] || return 0
   for pair in bird:bird2 vtysh:frr named:bind9 dig:bind9-dnsutils avahi-publish:avahi-utils \
     smbd:samba smbclient:smbclient cupsfilter:cups mount.fuse3:fuse3 bindfs:bindfs; do

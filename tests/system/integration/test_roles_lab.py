@@ -1,6 +1,7 @@
 """Resources on every server, and Pacemaker's agent Stateful, on real agents in a lab."""
 
 import json
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -104,6 +105,7 @@ def test_an_address_follows_the_healthy_instances(lab: LabUnderTest) -> None:
     assert all(pids(lab, "7002"))
 
 
+@pytest.mark.skipif(not shutil.which("ping"), reason="needs iputils-ping")
 def test_a_group_follows_an_attribute_and_stops_with_its_partner(lab: LabUnderTest) -> None:
     """`pacemaker:ping` sets the attribute. The partner's only resource is a script everywhere."""
     needs = {
