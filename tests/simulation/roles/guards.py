@@ -76,7 +76,7 @@ def no_demotion_of_a_usurper(patch: Patch) -> None:
 
 def no_protection_of_scores(patch: Patch) -> None:
     """While the owner is primary, no other server changes the scores of others."""
-    patch.setattr("reconciler.loops.crm_tools.may_only_score_itself", lambda *_: False)
+    patch.setattr("reconciler.loops.crm_tools.CrmTools._only_scores_itself", lambda *_: False)
 
 
 def no_exclusion_of_a_diverged_replica(patch: Patch) -> None:
