@@ -143,7 +143,13 @@ class RoleChanges:
             known, own = self._known(), snapshot.own_session
             if own is not None and not changes.is_taken(snapshot, known):
                 is_planned = changes.continues(snapshot, self._group, step.operation)
-                mine = {"actor": snapshot.me, "incarnation": own.incarnation, "asked": ()}
+                mine: dict[str, Any] = {
+                    "actor": snapshot.me,
+                    "incarnation": own.incarnation,
+                    "asked": (),
+                }
+                # After a lost reply this is repeated, because only a compare proves the take.
+                mine["number"] = known.number + 1
                 if await self._write(
                     known, **mine, operation=step.operation, stage=Stage.ROLL_CALL
                 ):
