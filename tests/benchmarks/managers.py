@@ -90,4 +90,5 @@ class Clusterctl:
         self.lab.clusterctl("stop", self.group)
 
     def settle(self) -> None:
-        """Do nothing, because each command waits for its result."""
+        """Each command waits for its result, but an instance that rejoins takes its own time."""
+        self.lab.clusterctl("wait", f"group/{self.group}", "--for", "healthy", "--timeout", "60s")
