@@ -68,6 +68,7 @@ class Clusterctl:
     lab: Lab
     group: str
     specs: str
+    is_whole_between_faults: bool = False
 
     def start(self) -> None:
         place.apply(self.lab, self.specs)
@@ -91,4 +92,5 @@ class Clusterctl:
 
     def settle(self) -> None:
         """Each command waits for its result, but an instance that rejoins takes its own time."""
-        self.lab.clusterctl("wait", f"group/{self.group}", "--for", "healthy", "--timeout", "60s")
+        if self.is_whole_between_faults:
+            self.lab.clusterctl("wait", f"group/{self.group}", "--for=healthy", "--timeout=60s")

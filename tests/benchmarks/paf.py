@@ -45,7 +45,8 @@ def measure(runs: int) -> Iterator[Run]:
 
 def under_clusterctl(runs: int, profile: str) -> list[Run]:
     with place.lab_of(profile, "") as lab:
-        found = _measured(Clusterctl(lab, "pg", _specs()), runs, "paf")
+        manager = Clusterctl(lab, "pg", _specs(), is_whole_between_faults=True)
+        found = _measured(manager, runs, "paf")
     return [{**run, "profile": profile} for run in found]
 
 
