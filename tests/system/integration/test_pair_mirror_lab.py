@@ -226,6 +226,7 @@ def test_a_restored_backup_keeps_the_data_that_is_newer_than_it(lab: LabUnderTes
 
 
 def test_only_the_holder_serves_after_booting_alone(lab: LabUnderTest) -> None:
+    forks = pair.count(lab, "pair_forked")  # an earlier test forks the shared lab
     with Writer(lab, "n1") as writer:
         writer.goes_on()
         lab.lab("crash", "n1")
@@ -258,7 +259,7 @@ def test_only_the_holder_serves_after_booting_alone(lab: LabUnderTest) -> None:
         clusterctl("move", "db", "--to", "n1")
     assert _stored(lab, "n1") >= writer.acknowledged
     assert "alone" in rows(lab, "n1")
-    assert pair.count(lab, "pair_forked") == 0
+    assert pair.count(lab, "pair_forked") == forks
 
 
 def test_a_holder_is_restored_from_an_old_snapshot(lab: LabUnderTest, tmp_path: Path) -> None:
