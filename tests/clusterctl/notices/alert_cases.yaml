@@ -1,4 +1,4 @@
-rule_files: [../../packaging/monitoring/alerts.yaml]
+rule_files: [../../../packaging/monitoring/alerts.yaml]
 tests:
   - interval: 1m
     input_series:
