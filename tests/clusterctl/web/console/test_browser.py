@@ -47,7 +47,7 @@ async def test_a_move_by_keyboard_alone(shop: FakeCluster, chromium: Chromium) -
     async with served(site) as url:
         page = await chromium.open(await login_url(site, url))
         await link_is(page, "live")
-        for key in ("Tab", "Enter", *["Tab"] * 4, *["ArrowDown"] * 3, "ArrowRight"):
+        for key in ("Tab", "Enter", *["Tab"] * 5, *["ArrowDown"] * 3, "ArrowRight"):
             await page.keyboard.press(key)
         report(shop, "online", "a remark moves the row up")
         await page.locator("#attention").wait_for()
