@@ -1,8 +1,11 @@
 """Lets the mirrors of a pair connect only while both servers are known to have one history.
 
 An existing connection is left alone: it ends before the secondary can get a history of its own.
+
+The loop also tells the engines which mirrors have a primary, so that none copies from a secondary.
 """
 
+from reconciler.decide.mirrors.eligibility import has_primary
 from reconciler.decide.servers.spare_vote import keeps_mirrors_apart
 from reconciler.loops.state import AgentState
 from reconciler.ports.host import HostError
@@ -19,6 +22,7 @@ class MirrorGateLoop:
         self._wake = state.new_wake()
         self._applied: bool | None = None
         mirrors.use_gate(lambda: self._wanted() is not False)
+        mirrors.use_primaries(self._has_primary)
 
     async def run(self) -> None:
         while True:
@@ -41,6 +45,10 @@ class MirrorGateLoop:
             return False
         self._applied = wanted
         return True
+
+    def _has_primary(self, name: str) -> bool:
+        snapshot = self._state.snapshot()
+        return snapshot is not None and has_primary(snapshot, name)
 
     def _wanted(self) -> bool | None:
         """Return whether the gate must be closed; None if only the unread store could tell."""

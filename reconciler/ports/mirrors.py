@@ -171,10 +171,14 @@ class Mirrors(Protocol):
 
 
 class MirrorKeys(Protocol):
-    """Methods of `Mirrors` that keep all of this server's mirrors from making new connections."""
+    """Methods of `Mirrors` that keep this server's mirrors from making new connections."""
 
     def use_gate(self, is_closed: Callable[[], bool]) -> None:
         """Give engines a key that no other server has, whenever `is_closed` returns True."""
+        ...
+
+    def use_primaries(self, has_primary: Callable[[str], bool]) -> None:
+        """Give DRBD a blank disk only if `has_primary` returns True for the mirror's name."""
         ...
 
     async def renew_keys(self) -> None:

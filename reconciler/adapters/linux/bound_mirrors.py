@@ -3,7 +3,8 @@
 DRBD overwrites a disk that has new metadata as soon as it connects. So a disk with data of unknown
 origin is *held*, which means that it is not given to DRBD. It is released when it is chosen as the
 source of the copy, or when an operator discards its data. A disk that looks blank is held until all
-of it has been read.
+of it has been read, and until the other side is primary: DRBD also copies from a secondary, whose
+data may be stale, and afterwards nothing would show that a newer disk was replaced.
 
 The built-in engine has this protection itself. Hybrid disks contain their own metadata and need no
 binding.
@@ -68,6 +69,8 @@ class BoundMirrors(LinuxMirrorEngines):
         self._root, self._boot = run_directory / "mirrors", boot
         self._sides: dict[str, _Side] = {}
         self._scans: dict[tuple[str, int], BlankScan] = {}
+        self._scanned_early: set[str] = set()
+        self._has_primary: Callable[[str], bool] = lambda _: True
         self._problems: dict[str, str] = {}
         self._wanted: dict[str, tuple[str, float]] = {}
         self._locks = defaultdict[str, asyncio.Lock](asyncio.Lock)
@@ -78,6 +81,9 @@ class BoundMirrors(LinuxMirrorEngines):
 
     def problem(self, name: str) -> str:
         return self._problems.get(name, "")
+
+    def use_primaries(self, has_primary: Callable[[str], bool]) -> None:
+        self._has_primary = has_primary
 
     async def retire_unbound(self, in_use: frozenset[str]) -> None:
         await self._io("metadata", bindings.retire_unbound, in_use)
@@ -135,12 +141,16 @@ class BoundMirrors(LinuxMirrorEngines):
         if binding is None:
             await self._free_disk(plan)
             await self._retire_if_reset(plan)
-            binding = await self._io(name, bindings.bind, plan)
+            may_fill = plan.engine != "drbd" or self._has_primary(name)
+            binding = await self._io(name, partial(bindings.bind, may_fill=may_fill), plan)
         if binding.held and plan.engine != "drbd":
             binding = replace(binding, held="")
         scan = await self._scan(plan, binding.held) if binding.held else None
         if scan is not None and scan.is_blank:
-            binding, scan = await self._release(name, binding), None
+            if not self._has_primary(name):
+                self._scanned_early.add(binding.held)
+            elif binding.held not in self._scanned_early:
+                binding, scan = await self._release(name, binding), None
         if not binding.held:
             await super().ensure(_bound(plan, binding))
             if view is None or not binding.identity.medium:
@@ -164,6 +174,9 @@ class BoundMirrors(LinuxMirrorEngines):
         if await self._io(plan.name, bindings.holds, plan.data):
             self._scans.pop((held, plan.size), None)
             return None
+        if held in self._scanned_early and self._has_primary(plan.name):
+            self._scanned_early.remove(held)  # the disk may have been written to while it waited
+            self._scans.pop((held, plan.size), None)
         scan = self._scans.setdefault((held, plan.size), BlankScan(plan.size))
         await self._io(plan.name, lambda at: bindings.continue_scan(at, scan, SCAN_S), plan.data)
         return scan

@@ -45,8 +45,8 @@ class Binding:
     `raw` is as in `MirrorPlan`.
 
     The last two fields are for DRBD, whose metadata cannot store them. `held` is a generation ID
-    for existing data that DRBD must not see yet. `discard` is an operator's consent to overwrite
-    that data.
+    for a disk that DRBD must not see yet. `discard` is an operator's consent to overwrite the data
+    on that disk.
     """
 
     metadata: str
@@ -88,8 +88,11 @@ def find(plan: MirrorPlan) -> Binding | None:
     return None if identity.medium and is_made(plan.metadata) and not holds(plan.data) else old
 
 
-def bind(plan: MirrorPlan) -> Binding:
-    """Find or create the binding of the plan's disk to its metadata. The disk must be idle."""
+def bind(plan: MirrorPlan, *, may_fill: bool = True) -> Binding:
+    """Find or create the binding of the plan's disk to its metadata. The disk must be idle.
+
+    Without `may_fill`, even a blank disk is held back from DRBD.
+    """
     identity = identify(plan.data, raw=plan.raw)
     binding = replace(find(plan) or _new(plan), name=plan.name, data=plan.data, raw=plan.raw)
     is_absent = bool(binding.identity.medium) and not identity.medium
@@ -97,7 +100,7 @@ def bind(plan: MirrorPlan) -> Binding:
         binding = replace(binding, held="", identity=identity)
     if identity.medium != binding.identity.medium and not is_absent:
         binding = replace(binding, identity=identity)
-    if plan.engine == "drbd" and not is_used(binding) and not _is_surely_blank(plan):
+    if plan.engine == "drbd" and not is_used(binding) and _must_be_held(plan, may_fill):
         binding = replace(binding, held=f"{secrets.randbits(60) << 4:016X}")
     if binding.held:
         refuse_unfit(plan)
@@ -182,19 +185,22 @@ def holds(path: str) -> str:
 def continue_scan(path: str, scan: BlankScan, seconds: float) -> None:
     """Continue the scan of a disk for data for about `seconds`, and by at least one step."""
     deadline = time.monotonic() + seconds
+    if is_made(path) and not is_there(Path(path)):
+        scan.offset, scan.found = scan.size, ""  # the file will be created empty
+        return
     with reading(path) as disk:
         scan.advance(disk, content.SCAN_BYTES)
         while not scan.is_finished and time.monotonic() < deadline:
             scan.advance(disk, content.MIB)
 
 
-def _is_surely_blank(plan: MirrorPlan) -> bool:
+def _must_be_held(plan: MirrorPlan, may_fill: bool) -> bool:
     scan = BlankScan(plan.size)
     try:
         continue_scan(plan.data, scan, 0.0)
     except FileNotFoundError:
-        return True
-    return scan.is_blank and not holds(plan.data)
+        return False  # a missing device is not blank: DRBD's start reports it
+    return not (may_fill and scan.is_blank) or bool(holds(plan.data))
 
 
 def layout(path: str) -> tuple[tuple[int, int], ...]:

@@ -18,7 +18,7 @@ from reconciler.decide.mirrors.identity import (
 )
 from reconciler.decide.records import MirrorRecord
 from reconciler.decide.records.mirror_status import MirrorStatus
-from reconciler.decide.servers.store_life import COUNTER_BITS, first_epoch, generation
+from reconciler.decide.servers.store_life import COUNTER_BITS, doubt, first_epoch, generation
 from reconciler.decide.snapshot import Snapshot
 from specs.resource import Resource
 
@@ -95,6 +95,15 @@ def _objection(status: MirrorStatus | None, record: MirrorRecord) -> str | None:
 def is_of_before(snapshot: Snapshot, record: MirrorRecord) -> bool:
     """Return whether the mirror's record is older than the store's restore, and may be outdated."""
     return record.epoch < first_epoch(snapshot)
+
+
+def has_primary(snapshot: Snapshot, name: str) -> bool:
+    """Return whether another server serves the mirror as the primary that its record names."""
+    stored = snapshot.mirrors.get(name)
+    if stored is None or is_of_before(snapshot, stored.record) or doubt(snapshot) is not None:
+        return False
+    others = (mirror_status(snapshot, s, name) for s in stored.record.servers if s != snapshot.me)
+    return any(one and one.serving and one.epoch == stored.record.epoch for one in others)
 
 
 def is_unsettled(snapshot: Snapshot, name: str) -> bool:

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from reconciler.decide.records import StoreLife
 from reconciler.decide.records.pair import Spare
 from reconciler.decide.snapshot import PairStanding, Snapshot, Stored
 from reconciler.loops.mirror_gate import MirrorGateLoop
@@ -34,6 +35,9 @@ class Server:
     def use_gate(self, is_closed: Callable[[], bool]) -> None:
         self.is_closed = is_closed
 
+    def use_primaries(self, has_primary: Callable[[str], bool]) -> None:
+        self.has_primary = has_primary
+
     async def renew_keys(self) -> None:
         if self.fails:
             raise HostError("drbdadm failed")
@@ -62,6 +66,23 @@ async def test_the_gate_follows_the_comparison(
     for _ in range(2):
         assert await server.loop.step()
     assert server.applied == applied
+
+
+@pytest.mark.parametrize("case", ["serves", "idle", "by hand", "stale", "restored", "doubted"])
+def test_only_the_recorded_primary_may_fill_a_blank_disk(
+    monkeypatch: pytest.MonkeyPatch, case: str
+) -> None:
+    server = Server(monkeypatch, "unread")
+    assert not server.has_primary("data")
+    scene = Scene().group("web", servers=["n1", "n2"]).mirrored()
+    scene.copies("n1" if case == "stale" else "n2")
+    epoch = 0 if case == "by hand" else scene.snapshot().mirrors["data"].record.epoch
+    scene.side("n2", serving=case != "idle", epoch=epoch)
+    if case == "restored":
+        scene.store_life = Stored(StoreLife(store_id="", generation=1), 50, scene.now)
+    standing = PairStanding(fork="both hold" if case == "doubted" else "")
+    server.state.snapshot = lambda: replace(scene.snapshot(), pair_standing=standing)
+    assert server.has_primary("data") is (case == "serves")
 
 
 async def test_a_failed_renewal_is_repeated(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -21,7 +21,7 @@ from reconciler.adapters.linux.mirrors import LinuxMirrors
 from reconciler.mirror import resting
 from reconciler.mirror.header import Header
 from reconciler.ports.host import HostError
-from reconciler.ports.mirrors import EngineView
+from reconciler.ports.mirrors import EngineView, MirrorPlan
 from tests.reconciler.mirror.bindings_setup import SIZE, built, mkfs, plan, poke, write_metadata
 from tests.reconciler.mirror.bindings_setup import state_directory as state_directory
 
@@ -119,6 +119,55 @@ async def test_drbd_gets_existing_data_only_with_consent_for_that_data(
     mkfs(tmp_path / "one")
     await mirrors.ensure(wanted)
     assert started.await_count == 1
+
+
+def without_primary(folder: Path) -> tuple[BoundMirrors, MirrorPlan]:
+    mirrors = BoundMirrors(folder, None, "boot")
+    mirrors.use_primaries(lambda _: False)
+    return mirrors, replace(plan(folder), engine="drbd")
+
+
+@pytest.mark.parametrize("exists", [False, True])
+@pytest.mark.parametrize("reason", ["primary", "discard", "first start"])
+async def test_drbd_does_not_fill_a_blank_disk_from_a_secondary(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, exists: bool, reason: str
+) -> None:
+    monkeypatch.setattr(LinuxDrbd, "ensure", started := AsyncMock())
+    monkeypatch.setattr(LinuxMirrors, "prepare", AsyncMock())
+    if exists:
+        (tmp_path / "one").write_bytes(bytes(SIZE))
+    for _ in range(2):  # the second one is a restarted agent
+        mirrors, wanted = without_primary(tmp_path)
+        await mirrors.ensure(wanted)
+        view = await mirrors.view("a")
+        assert (started.await_count, view.header.fresh, view.content) == (0, True, "")
+    if reason == "primary":
+        mirrors.use_primaries(lambda name: name == "a")
+        await mirrors.ensure(wanted)
+    elif reason == "discard":
+        await mirrors.ask("a", {"do": "discard", "confirm": "a"})
+    else:
+        await mirrors.prepare("a", "")
+    assert started.await_count == 1
+
+
+async def test_a_blank_disk_that_waited_for_a_primary_is_read_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(LinuxDrbd, "ensure", started := AsyncMock())
+    monkeypatch.setattr(bindings, "holds", lambda _: "")  # the sample misses the data
+    (tmp_path / "one").write_bytes(bytes(SIZE))
+    mirrors, wanted = without_primary(tmp_path)
+    await mirrors.ensure(wanted)
+    poke(tmp_path / "one", SIZE // 2, b"by hand")
+    mirrors.use_primaries(lambda _: True)
+    await mirrors.ensure(wanted)
+    assert started.await_count == 0
+
+
+def test_a_missing_device_is_not_held_as_a_blank_disk(tmp_path: Path) -> None:
+    wanted = replace(plan(tmp_path), engine="drbd", data="/dev/disk/by-id/no-such-disk")
+    assert not bindings.bind(wanted, may_fill=False).held
 
 
 @pytest.mark.parametrize("by_copy", [False, True])
@@ -239,7 +288,7 @@ async def test_a_disk_gets_its_new_name_only_after_the_old_engine_has_sealed_it(
 
     plain_seal, plain_bind = bindings.seal, bindings.bind
     monkeypatch.setattr(bindings, "seal", lambda one: (plain_seal(one), order.append("seal")))
-    monkeypatch.setattr(bindings, "bind", lambda one: order.append("bind") or plain_bind(one))
+    monkeypatch.setattr(bindings, "bind", lambda one, **_: order.append("bind") or plain_bind(one))
     monkeypatch.setattr(LinuxMirrors, "view", AsyncMock(side_effect=look))
     monkeypatch.setattr(LinuxMirrors, "quit", AsyncMock(side_effect=end))
     monkeypatch.setattr(LinuxMirrors, "ensure", AsyncMock())
