@@ -20,11 +20,12 @@ from typing import Any
 from reconciler.mirror.bitmap import Bitmap
 from reconciler.mirror.blockfile import BlockFile
 from reconciler.mirror.header import Header
-from reconciler.mirror.pages import PAYLOAD, SLOT, PageFile
+from reconciler.mirror.pages import PAYLOAD, SLOT, PageFile, first_empty_slot
 
 BITS = PAYLOAD * 8
 _LOG_FIRST = 1
 _MIN_AHEAD = 3
+_MOST_TO_READ = 256 << 20
 
 
 class MetadataDamaged(Exception):
@@ -60,6 +61,24 @@ class Geometry:
     def span(self, offset: int, length: int) -> range:
         """Return the range of bitmap blocks that a write covers."""
         return range(offset >> self.block_shift, ((offset + length - 1) >> self.block_shift) + 1)
+
+
+def is_half_made(file: BlockFile) -> bool:
+    """Return whether the file holds only what an interrupted `format` left.
+
+    That is some of its empty pages, byte for byte, among zeros. A header, even a damaged one, or a
+    page that was written again shows that the metadata may have been used.
+    """
+    is_begun = False
+    if file.size > _MOST_TO_READ:
+        return False
+    for offset in range(0, file.size, SLOT):
+        slot = file.read(offset, min(SLOT, file.size - offset))
+        if slot.strip(b"\0"):
+            if offset == 0 or slot != first_empty_slot(offset):
+                return False
+            is_begun = True
+    return is_begun
 
 
 def _nothing() -> Iterable[int]:

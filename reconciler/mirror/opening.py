@@ -17,7 +17,7 @@ from reconciler.mirror.added_range import AddedRange
 from reconciler.mirror.blank_scan import BlankScan
 from reconciler.mirror.blockfile import OsBlockFile
 from reconciler.mirror.header import Header
-from reconciler.mirror.metadata import Geometry, Metadata, MetadataDamaged
+from reconciler.mirror.metadata import Geometry, Metadata, MetadataDamaged, is_half_made
 from reconciler.mirror.seal import sampled_offsets
 from reconciler.mirror.settings import SHARED_METADATA, Settings
 from reconciler.mirror.side import Disk
@@ -126,7 +126,7 @@ def _refuse_foreign_file(path: str) -> None:
         try:
             Metadata.open(file)
         except MetadataDamaged as error:
-            if not file.is_blank():
+            if not file.is_blank() and not is_half_made(file):
                 raise DiskUnusable(f"{path}: {error}") from None
 
 
@@ -163,7 +163,8 @@ def _metadata(settings: Settings, file: OsBlockFile) -> Metadata:
     try:
         return Metadata.open(file)
     except MetadataDamaged as error:
-        if not file.is_blank() or (settings.shared and _has_traces(file)):
+        is_blank = file.is_blank() and not (settings.shared and _has_traces(file))
+        if not is_blank and not is_half_made(file):
             raise DiskUnusable(f"{settings.metadata}: {error}") from None
         header = Header(settings.resource, settings.size, secrets.token_hex(8))
         return Metadata.format(file, header)

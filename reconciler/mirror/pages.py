@@ -55,6 +55,12 @@ class PageFile:
         self._volatile.clear()
 
 
+def first_empty_slot(offset: int) -> bytes | None:
+    """Return the slot at `offset` after its page was written once, empty; None for second slots."""
+    index, slot = divmod(offset // SLOT, 2)
+    return None if slot else _encode(index, 1, b"")
+
+
 def _place(index: int, slot: int) -> int:
     return (2 * index + slot) * SLOT
 
