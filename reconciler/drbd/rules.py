@@ -15,18 +15,19 @@ from reconciler.drbd.state import Generations, State
 from reconciler.mirror.header import Header
 
 WITHOUT_DISK = ("Diskless", "Failed", "Detaching")
+DISK_FAILED = "the disk below the DRBD device has failed"
 _FOLLOWING = ("Consistent", "UpToDate")
 
 
 @dataclass(frozen=True, slots=True)
 class Ask:
-    """A request to record in the store that only this side, or both sides, are up to date.
+    """A request to record in the store which sides are up to date: this one, both, or the peer.
 
     `hold` means that the agent must suspend writes until the request is answered, because DRBD does
     not do so itself.
     """
 
-    kind: Literal["alone", "both"]
+    kind: Literal["alone", "both", "peer"]
     generation: str
     hold: bool = False
 
@@ -85,6 +86,10 @@ def question(state: State, ids: Generations, known: Known) -> Ask | None:
     """Return the request, if one is due, to change which sides the store lists as up to date."""
     if not state.serves:
         return None
+    if state.disk in WITHOUT_DISK:
+        # DRBD acknowledges what only the peer has written, so this disk is stale if it returns.
+        is_peer_whole = not state.connected or state.peer_disk == "UpToDate"
+        return Ask("peer", "") if is_peer_whole and not known.alone else None
     if known.alone:
         if known.told != ids.current or stands_still(state, held=known.held):
             # DRBD begins a generation by itself when it goes on without the other side
@@ -124,7 +129,7 @@ def over(state: State, refusal: str) -> str:
         return ""
     if refusal:
         return refusal
-    return "the disk below the DRBD device has failed" if state.disk in WITHOUT_DISK else ""
+    return DISK_FAILED if state.disk in WITHOUT_DISK else ""
 
 
 def details(

@@ -57,6 +57,9 @@ class EngineView:
 
     `disk` is the path of the data, and `file_systems` are (offset, size) of those on it. `content`
     describes data on a side that never got a copy. All three are unknown unless `inspected`.
+
+    `owes_record` means that a primary may have acknowledged writes that a side in the mirror's
+    record lacks, and that its request to correct the record is still open.
     """
 
     serves: bool
@@ -71,6 +74,7 @@ class EngineView:
     content: str = ""
     file_systems: tuple[tuple[int, int], ...] = ()
     inspected: bool = True
+    owes_record: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +82,8 @@ class Question:
     """A mirror engine's request to change which sides are recorded as up to date.
 
     `alone` asks for permission to acknowledge writes without the other side. `both` asks to record
-    that both sides are up to date.
+    that both sides are up to date. `peer` asks to record that only the other side is, because the
+    local disk has failed.
     """
 
     kind: str

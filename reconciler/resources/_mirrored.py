@@ -7,7 +7,7 @@ group.
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 
 from reconciler.decide.records.readiness import LackCode
@@ -304,7 +304,18 @@ class ServingSide:
                     await systems.tear_off(place)
                     if view.path.startswith("/dev/"):  # DRBD stays primary while it is open
                         await systems.release(place, view.path, 0.0)
+            await self._until_recorded(place)
         await self._stop(place, view.epoch, deadline - place.clock.now())
+
+    async def _until_recorded(self, place: Place) -> None:
+        """Wait until the record excludes a side that missed the last writes.
+
+        Only a primary can correct the record, so this must happen before the demotion.
+        """
+        with suppress(HostError, TimeoutError):
+            async with awake_timeout(HAND_OVER_S):
+                while (view := await place.host.mirrors.view(place.name)) and view.owes_record:
+                    await place.clock.sleep(RETRY_S)
 
     async def _stop(self, place: Place, epoch: int, left_s: float) -> None:
         """Tell the mirror engine to stop being primary.
@@ -390,6 +401,8 @@ class ServingSide:
             def change(found: Current | None) -> Current | None:
                 if question.kind == "alone":
                     return promotion.alone(found, plan.server, epoch, generation)
+                if question.kind == "peer":
+                    return found and promotion.alone(found, plan.peer, epoch, found.generation)
                 return promotion.both(found, plan.server, plan.peer, epoch, generation)
 
             while True:

@@ -46,10 +46,11 @@ class LinuxDrbd:
     def __init__(self, run_directory: Path, cluster_key: Path | None, boot: str) -> None:
         self._root, self._cluster_key, self._boot = run_directory / "mirrors", cluster_key, boot
         self._locks: dict[str, asyncio.Lock] = {}
+        self._unsaved: dict[str, dict[str, Any]] = {}
         self.gate = Gate()
 
     def _side(self, name: str) -> DrbdSide:
-        return DrbdSide(name, self._root / name, self.gate)
+        return DrbdSide(name, self._root / name, self.gate, self._unsaved.setdefault(name, {}))
 
     def has(self, name: str) -> bool:
         """Return whether DRBD was configured for this mirror in this boot."""
@@ -123,6 +124,7 @@ class LinuxDrbd:
         if state is None or "plan" not in notes:
             return None
         plan, ids = notes["plan"], await self._ids(side, state)
+        asked = self._due(side, state, ids)
         return EngineView(
             serves=state.serves,
             epoch=int(notes.get("epoch", 0)) if state.serves else 0,
@@ -146,6 +148,7 @@ class LinuxDrbd:
                 limit=plan["limit"],
                 comparison=_compared(side, comparison.noted(notes.get("check")), state, ids),
             ),
+            owes_record=asked is not None and asked.kind != "both",
         )
 
     async def _ids(self, side: DrbdSide, state: State) -> Generations:
@@ -176,7 +179,8 @@ class LinuxDrbd:
                 raise HostError(
                     f"the data generation of mirror {name} changed before the promotion"
                 )
-            side.note(epoch=epoch, refusal="", isolated=False, told="", both=False, held=False)
+            # `held` stays: writes that the last service left suspended must still be resumed.
+            side.note(epoch=epoch, refusal="", isolated=False, told="", both=False)
             side.note(check=None)  # the comparison is out of date
             side.split.unlink(missing_ok=True)
             side.alone.touch(mode=0o600)
@@ -204,7 +208,7 @@ class LinuxDrbd:
                         state = await self._state(side)
             handed_over = state.both_current and not state.pending and not is_there(side.alone)
             side.alone.unlink(missing_ok=True)
-            side.note(epoch=0, refusal="")
+            side.remember(epoch=0, refusal="")
             return Stopped(clean=True, handed_over=handed_over)
 
     async def ask(self, name: str, request: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -244,18 +248,18 @@ class LinuxDrbd:
                     state = await side.state()
                     if state is None:
                         return
-                    asked = await self._question(side, state)
+                    asked = self._due(side, state, await self._ids(side, state))
                     if asked is not None:
                         await self._settle(side, asked, decide)
                         continue
-                except HostError:
+                except (HostError, OSError):
                     # `view` gets the same error and reports it. Writes may be waiting, so try
                     # again.
                     await asyncio.sleep(RETRY_S)
                     continue
                 await changed()
 
-    async def _question(self, side: DrbdSide, state: State) -> Ask | None:
+    def _due(self, side: DrbdSide, state: State, ids: Generations) -> Ask | None:
         notes = side.notes()
         if notes.get("refusal"):
             return None
@@ -266,7 +270,7 @@ class LinuxDrbd:
             held=bool(notes.get("held")),
             repairs=self._repairs(side),
         )
-        return rules.question(state, await side.generations(), known)
+        return rules.question(state, ids, known)
 
     @staticmethod
     def _repairs(side: DrbdSide) -> bool:
@@ -282,9 +286,13 @@ class LinuxDrbd:
         if asked.kind == "both":
             await self._name_both(side, asked, decide)
             return
-        side.note(both=False)
+        if asked.kind == "peer":
+            if await self._is_granted(side, asked, decide):
+                side.remember(refusal=rules.DISK_FAILED)
+            return
+        side.remember(both=False)
         if asked.hold:
-            side.note(held=True)
+            side.remember(held=True)
             await side.admin("suspend-io")
         if await self._is_granted(side, asked, decide):
             side.alone.touch(mode=0o600)
@@ -292,7 +300,7 @@ class LinuxDrbd:
             held = bool(side.notes().get("held"))
             if rules.stands_still(await self._state(side), held=held):
                 await side.admin("resume-io")
-            side.note(told=asked.generation, held=False)
+            side.remember(told=asked.generation, held=False)
 
     async def _part(self, side: DrbdSide) -> None:
         """Disconnect DRBD from its peer for a moment.
@@ -304,20 +312,20 @@ class LinuxDrbd:
             return
         if (await self._state(side)).connection != "StandAlone":
             await side.part()
-        side.note(check=replace(known, repair=False).to_json())
+        side.remember(check=replace(known, repair=False).to_json())
 
     async def _name_both(self, side: DrbdSide, asked: Ask, decide: Decide) -> None:
         side.alone.unlink(missing_ok=True)
         if not rules.may_name_both(await self._state(side), await side.generations(), asked):
             side.alone.touch(mode=0o600)  # as the record still says
         elif await self._is_granted(side, asked, decide):
-            side.note(both=True)
+            side.remember(both=True)
 
     async def _is_granted(self, side: DrbdSide, asked: Ask, decide: Decide) -> bool:
         epoch = int(side.notes()["epoch"])
         refusal = await decide(Question(asked.kind, asked.generation, epoch))
         if refusal is not None:
-            side.note(refusal=refusal)
+            side.remember(refusal=refusal)
         return refusal is None
 
     async def changed(self, name: str) -> None:
@@ -369,5 +377,5 @@ def _compared(
         return known
     found = comparison.looked_at(known, state, ids, side.percent(state))
     if found.ended and comparison.noted(side.notes().get("check")) == known:
-        side.note(check=found.to_json())
+        side.remember(check=found.to_json())
     return found

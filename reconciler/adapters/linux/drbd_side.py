@@ -52,7 +52,14 @@ _SECRET = re.compile(r'(?<=shared-secret=)\w+|(?<=shared-secret ")\w+')
 class DrbdSide:
     """This server's side of one mirror. Every method that asks DRBD raises `HostError`."""
 
-    def __init__(self, name: str, directory: Path, gate: Gate | None = None) -> None:
+    def __init__(
+        self,
+        name: str,
+        directory: Path,
+        gate: Gate | None = None,
+        unsaved: dict[str, Any] | None = None,
+    ) -> None:
+        self._unsaved = {} if unsaved is None else unsaved
         self.name, self.directory, self._gate = name, directory, gate or Gate()
         self.alone, self.split = directory / "alone", directory / "split"
         self._notes = directory / "drbd.json"
@@ -65,11 +72,24 @@ class DrbdSide:
 
         Its keys include "plan", "epoch", "refusal", "isolated" and "check".
         """
-        return read_json(self._notes) or {}
+        return {**(read_json(self._notes) or {}), **self._unsaved}
 
     def note(self, **changes: Any) -> None:
-        self.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-        write_json(self._notes, {**self.notes(), **changes})
+        try:
+            write_json(self._notes, {**self.notes(), **changes})
+        except OSError as error:
+            raise HostError(f"{self._notes} cannot be written: {error.strerror}") from error
+        self._unsaved.clear()
+
+    def remember(self, **changes: Any) -> None:
+        """Like `note`, but keep the changes in memory while the run directory is full.
+
+        This is for steps that protect writes or end a service, and so must not fail.
+        """
+        try:
+            self.note(**changes)
+        except HostError:
+            self._unsaved.update(changes)
 
     def plan(self) -> MirrorPlan:
         """Return the plan with which DRBD was set up."""
@@ -78,6 +98,7 @@ class DrbdSide:
         return MirrorPlan(**{**fields, **ways})
 
     def forget(self) -> None:
+        self._unsaved.clear()
         for path in (self._notes, self.alone, self.split, self._file):
             path.unlink(missing_ok=True)
 
@@ -201,7 +222,7 @@ class DrbdSide:
             secret = _secret(key, plan, self._gate.salt())
             new = _SECRET.sub(secret, old)
             if new != old:
-                self.note(secret_pending=True)
+                self.remember(secret_pending=True)
                 replace_file(self._file, new)
         except FileNotFoundError:
             return  # every drbdadm command reports that
@@ -213,7 +234,7 @@ class DrbdSide:
                 # This command takes no options from the file. DRBD's tools accept a secret only as
                 # an argument, and `adjust` could attach a failed disk again.
                 await self.admin("--", f"--shared-secret={secret}", "net-options")
-            self.note(secret_pending=False)
+            self.remember(secret_pending=False)
 
     async def begin(self, generation: str, key: Path | None) -> None:
         """Set a new generation ID and mark the data as consistent, before the mirror's first start.

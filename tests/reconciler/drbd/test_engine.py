@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from reconciler.adapters.linux import drbd
+from reconciler.adapters.linux import drbd, drbd_side
 from reconciler.adapters.linux.drbd_side import DrbdSide, refuse_other_engine
 from reconciler.adapters.linux.mirror_engines import LinuxMirrorEngines
 from reconciler.drbd.state import State
@@ -101,6 +101,47 @@ async def test_a_side_that_lost_its_disk_is_over(world: World) -> None:
     view = await world.engine.view("data")
     assert view is not None
     assert "DRBD device has failed" in view.over
+
+
+async def test_a_primary_without_its_disk_names_its_peer_and_never_itself(world: World) -> None:
+    """DRBD goes on through the peer, so the local disk lacks acknowledged writes."""
+    world.side.note(both=True)
+    world.move(replace(BOTH, disk="Diskless"))
+    assert (await world.engine.view("data")).owes_record
+    asked = await attended(world, [None], until=1)
+    assert [kind for kind, *_ in asked] == ["peer"]
+    assert (world.kernel.told, world.side.alone.exists()) == ([], False)
+    assert not (await world.engine.view("data")).owes_record
+
+
+@pytest.fixture
+def full(world: World, monkeypatch: pytest.MonkeyPatch) -> World:
+    def no_space(*_: object) -> None:
+        raise OSError(28, "No space left on device")
+
+    monkeypatch.setattr(drbd_side, "write_json", no_space)
+    return world
+
+
+async def test_a_full_run_directory_lets_no_write_pass_the_record(full: World) -> None:
+    full.move(replace(BOTH, peer_disk="Diskless"))
+    asked = await attended(full, [None, None], until=2)
+    assert asked == [("alone", A, False, True), ("alone", B, True, False)]
+    assert full.kernel.told == ["suspend-io", "resume-io"]
+    assert (await full.engine.stop("data", 0.1)).clean
+
+
+async def test_a_request_on_a_full_run_directory_does_not_end_the_agent(full: World) -> None:
+    with pytest.raises(HostError, match="No space left"):
+        await full.engine.ask("data", {"do": "isolate", "seconds": 60})
+
+
+async def test_writes_that_the_last_service_left_suspended_are_resumed(world: World) -> None:
+    world.side.note(held=True)
+    world.move(replace(LOST, role="Secondary", suspended=frozenset({"user"})))
+    await world.engine.promote("data", 5, A)
+    await attended(world, [None, None], until=1)
+    assert "resume-io" in world.kernel.told
 
 
 async def test_the_mark_goes_before_both_are_named(world: World) -> None:

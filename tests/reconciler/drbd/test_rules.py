@@ -49,6 +49,19 @@ def test_a_lost_peer_that_did_not_freeze_the_writes_stops_them() -> None:
     assert rules.question(LOST, IDS, Known(alone=False, told="")) == Ask("alone", NEW, hold=True)
 
 
+@pytest.mark.parametrize(
+    ("state", "alone", "asked"),
+    [
+        (BOTH, False, Ask("peer", "")),
+        (FROZEN, False, Ask("peer", "")),
+        (replace(BOTH, peer_disk="Diskless"), False, None),
+        (LOST, True, None),
+    ],
+)
+def test_a_side_without_its_disk_is_never_named(state: State, alone: bool, asked: Ask) -> None:
+    assert rules.question(replace(state, disk="Failed"), IDS, Known(alone, both=not alone)) == asked
+
+
 def test_the_generation_that_drbd_began_is_told() -> None:
     assert rules.question(LOST, IDS, Known(alone=True, told=OLD)) == Ask("alone", NEW)
     assert rules.question(LOST, IDS, Known(alone=True, told=NEW)) is None

@@ -12,7 +12,7 @@ from reconciler.binding import BoundDriver
 from reconciler.mirror.decide.promotion import Change, Current
 from reconciler.mirror.header import Header
 from reconciler.ports.driver import PermitExpired, ResourceError, ResourceState
-from reconciler.ports.mirrors import RecordUnavailable
+from reconciler.ports.mirrors import Decide, EngineView, Question, RecordUnavailable
 from reconciler.resources import _mirrored
 from specs.errors import SpecErrors
 from tests.support.mirror.mirror_disk_setup import TEXT
@@ -260,6 +260,34 @@ async def test_what_a_synchronous_mirror_answered_is_on_both_sides_however_it_st
     host.mirrors.hands_over = False
     await driver.deactivate(5)
     assert host.records.records["data"] == both
+
+
+@pytest.mark.parametrize(("before", "after"), [(("n1", "n2"), ("n2",)), (("n1",), ("n1",))])
+async def test_a_stop_waits_until_the_record_excludes_a_failed_disk(
+    driver: BoundDriver,
+    host: MemoryHost,
+    monkeypatch: pytest.MonkeyPatch,
+    before: tuple[str, ...],
+    after: tuple[str, ...],
+) -> None:
+    await driver.activate(permit(5))
+    host.records.records["data"] = Current(before, "g1", 5)
+    unmounted, answers, plain_view = asyncio.Event(), [], host.mirrors.view
+
+    async def view(name: str) -> EngineView:
+        if not host.volumes.mounts:
+            unmounted.set()
+        return replace(await plain_view(name), owes_record=not answers)
+
+    async def attend(_: str, decide: Decide) -> None:
+        await unmounted.wait()
+        answers.append(await decide(Question("peer", "", 5)))
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(host.mirrors, "view", view)
+    monkeypatch.setattr(host.mirrors, "attend", attend)
+    await driver.deactivate(5)
+    assert host.records.records["data"] == Current(after, "g1", 5)
 
 
 @pytest.mark.parametrize("trouble", ["lost", "away"])

@@ -228,6 +228,9 @@ class Drive:
             "details": dict(view.details),
         }
 
+    async def do_has_primary(self, order: dict[str, Any]) -> None:
+        self._host.mirrors.use_primaries(lambda _: bool(order["value"]))
+
     async def do_ask(self, order: dict[str, Any]) -> Any:
         return dict(await self._host.mirrors.ask(order["name"], order["request"]))
 
