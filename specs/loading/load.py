@@ -18,8 +18,9 @@ from specs.loading.encoding import decode
 from specs.loading.fields import path_text
 from specs.loading.lists import json_objects, objects_in
 from specs.loading.messages import described, problems_of
+from specs.loading.parse_cache import ParseCache
 from specs.loading.sources import MAX_FILE_BYTES, Source, read_sources
-from specs.loading.yaml_text import Parsed, Path, Text, parse, split
+from specs.loading.yaml_text import Parsed, Path, Text, split
 from specs.monitor import MonitorSpec
 from specs.resource import ResourceSpec
 from specs.script import Files, loading
@@ -39,6 +40,7 @@ __all__ = [
 
 M = TypeVar("M", bound=BaseModel)
 _FAMILIES: dict[str, TypeFamily] = {"Resource": "resource", "Monitor": "monitor"}
+_CACHE = ParseCache()
 
 
 class _AnyResource(ResourceSpec, extra="ignore"):
@@ -69,6 +71,7 @@ def load(
             if first is not item:
                 message = f"{item.ref} is already defined in {first.source}:{first.line}"
                 problems.append(item.problem(("metadata", "name"), message, "E0107"))
+    _CACHE.trim(len(loaded))
     if sources and not loaded and not problems:
         names = ", ".join(source.name for source in sources[:5])
         problems.append(SpecProblem(names, 0, 0, "", "the input contains no object", "E0009"))
@@ -132,14 +135,8 @@ def _documents(
         yield from (document,) if source.stored else json_objects(document)
 
 
-_CACHED = 8192
-# An agent loads the whole set after each apply, and nearly all of its texts are the same as before.
-_parse_again = lru_cache(maxsize=4096)(parse)
-
-
 def _parse(source: Source, document: Text, problems: list[SpecProblem]) -> Parsed:
-    again = _parse_again if len(document.text) <= _CACHED else parse
-    parsed = again(document, stored=source.stored)
+    parsed = _CACHE.parse(document, stored=source.stored)
     problems.extend(
         SpecProblem(source.name, at.line, at.column, path_text(at.path), at.message, at.code)
         for at in parsed.faults
