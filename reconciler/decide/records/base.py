@@ -18,7 +18,8 @@ class Record(BaseModel):
     A record with a newer schema is refused, as its meaning is unknown.
     """
 
-    model_config = ConfigDict(frozen=True, extra="ignore", defer_build=True)
+    # By default pydantic also keeps thousands of values, which here are nonces and ids.
+    model_config = ConfigDict(frozen=True, extra="ignore", defer_build=True, cache_strings="keys")
 
     schema_number: int = Field(default=SCHEMA, alias="schema", le=SCHEMA)
     nonce: str = ""
