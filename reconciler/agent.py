@@ -487,10 +487,11 @@ async def _main(config: AgentConfig, path: Path) -> int:
     orderly = stop.is_set() or agent.state.ended.is_set()
     if orderly:
         await agent.leave()
+        agent.events.emit("agent_stopped")
+        await agent.events.flush(agent.store)
     await agent.store.close()
     await agent.spare.close()
     if orderly:
-        agent.events.emit("agent_stopped")
         return 0 if stop.is_set() else EXIT_STAY_AWAY
     structlog.get_logger("reconciler").error("agent_failed", exc_info=results[0])
     return EXIT_RESTART

@@ -39,6 +39,9 @@ LOG_LEVELS = {
 # Event fields whose names collide with those of a log line, and their replacement names.
 LINE_NAMES = {"server": "about", "level": "fence_level", "event": "about_event"}
 RETRIED_EVERY_S = 30.0
+RETRIED_FORGOTTEN_S = 3600.0
+FLUSH_S = 0.5
+"""How long an agent that exits waits for the store to take its last events."""
 WHOM = ("group", "resource", "server", "key", "monitor", "notifier", "process")
 ONLY_LOGGED = ("monitor_timed",)
 """Events so frequent that they would crowd the others out of the store and the local file."""
@@ -64,7 +67,7 @@ class Journal:
         self._log = structlog.get_logger("reconciler").bind(server=server)
         self._lease, self._lease_until = 0, float("-inf")
         # For each retried event and its subject: when it was last recorded, and how often skipped
-        # since.
+        # since. The oldest comes first.
         self._told: dict[tuple[object, ...], tuple[float, int]] = {}
         self.counts = Counter[str]()
         self._waits_since = clock.now()  # since when the queue has not moved
@@ -146,7 +149,10 @@ class Journal:
         if now - told_at < RETRIED_EVERY_S:
             self._told[like] = (told_at, left_out + 1)
             return None
+        self._told.pop(like, None)
         self._told[like] = (now, 0)
+        while now - self._told[oldest := next(iter(self._told))][0] > RETRIED_FORGOTTEN_S:
+            del self._told[oldest]  # its subject may no longer exist
         return left_out
 
     def _append(self, record: EventRecord) -> None:
@@ -176,21 +182,42 @@ class Journal:
             self._urgent.clear()
             self._wake.clear()
             while self._queue:
-                batch = [self._queue[i] for i in range(min(BATCH, len(self._queue)))]
-                try:
-                    await self._write(store, batch)
-                except StoreError as error:
-                    if isinstance(error, LeaseLost):
-                        self._lease_until = float("-inf")
-                    self._log.warning("events_not_stored", error=str(error))
+                is_last = len(self._queue) < BATCH
+                if not await self._store_batch(store):
                     await self._clock.sleep(1.0)
-                    continue
-                self._waits_since = self._clock.now()
-                for record in batch:
-                    if self._queue and self._queue[0] is record:
-                        self._queue.popleft()
-                if len(batch) < BATCH:
+                elif is_last:
                     break  # what came meanwhile has set `_wake`, and is gathered too
+
+    async def flush(self, store: Store) -> None:
+        """Store the queued events after `publish` has ended.
+
+        Give up at the first failure or after `FLUSH_S`, and do not try if the store has not taken
+        events for as long. The events remain in the local file.
+        """
+        if self.unstored(FLUSH_S):
+            return
+        try:
+            async with asyncio.timeout(FLUSH_S):
+                while self._queue and await self._store_batch(store):
+                    pass
+        except TimeoutError:
+            self._log.warning("events_not_stored", error=f"no answer within {FLUSH_S} s")
+
+    async def _store_batch(self, store: Store) -> bool:
+        """Move the oldest events from the queue to the store. Return whether that succeeded."""
+        batch = [self._queue[i] for i in range(min(BATCH, len(self._queue)))]
+        try:
+            await self._write(store, batch)
+        except StoreError as error:
+            if isinstance(error, LeaseLost):
+                self._lease_until = float("-inf")
+            self._log.warning("events_not_stored", error=str(error))
+            return False
+        self._waits_since = self._clock.now()
+        for record in batch:
+            if self._queue and self._queue[0] is record:
+                self._queue.popleft()
+        return True
 
     async def _write(self, store: Store, batch: list[EventRecord]) -> None:
         now = self._clock.now()

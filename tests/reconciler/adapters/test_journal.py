@@ -5,13 +5,15 @@ import json
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from structlog.testing import capture_logs
 
 from reconciler.adapters.clock import MonotonicClock
-from reconciler.adapters.journal import RETRIED_EVERY_S, Journal
+from reconciler.adapters.journal import BATCH, RETRIED_EVERY_S, RETRIED_FORGOTTEN_S, Journal
 from reconciler.decide.keys import Keys
+from reconciler.ports.store import Unavailable
 from tests.support.memory_store import MemoryState, MemoryStore
 
 
@@ -149,3 +151,51 @@ async def test_events_are_gathered_into_one_write_until_an_error_comes(
     await until(lambda: len(memory.list("/").items) == 2)
     task.cancel()
     assert len({item.mod_revision for item in memory.list("/").items}) == 1
+
+
+def test_the_subjects_of_old_retries_are_forgotten(journal: Journal, clock: SetClock) -> None:
+    for number in range(10):
+        journal.emit("status_write_failed", group="lasting", error="no answer")
+        journal.emit("status_write_failed", group=f"deleted-{number}", error="no answer")
+        clock.at += RETRIED_FORGOTTEN_S * 0.6
+    assert {like[1] for like in journal._told} == {"lasting", "deleted-8", "deleted-9"}
+
+
+async def test_a_flush_stores_the_whole_queue(
+    journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("reconciler.adapters.journal.FLUSH_S", 3600)
+    memory = MemoryState(MonotonicClock())
+    for epoch in range(BATCH + 1):
+        journal.emit("group_online", group="web", epoch=epoch)
+    await journal.flush(MemoryStore(memory))
+    assert len(memory.list("/").items) == BATCH + 1
+
+
+async def test_a_flush_does_not_retry(journal: Journal, file: Path) -> None:
+    store = AsyncMock()
+    store.grant.side_effect = Unavailable("no member answers")
+    journal.emit("agent_stopped")
+    await journal.flush(store)
+    assert store.grant.await_count == 1
+    assert [event["name"] for event in filed(file)] == ["agent_stopped"]
+
+
+async def test_a_flush_gives_up_on_a_silent_store(journal: Journal) -> None:
+    async def never(_ttl_s: float) -> None:
+        await asyncio.Event().wait()
+
+    journal.emit("agent_stopped")
+    async with asyncio.timeout(60):
+        await journal.flush(AsyncMock(grant=never))
+
+
+async def test_a_flush_does_not_wait_for_a_store_that_is_known_to_be_down(
+    journal: Journal, clock: SetClock
+) -> None:
+    store = AsyncMock()
+    journal.emit("store_watch_stale", reason="no member answers")
+    clock.at += 5
+    journal.emit("agent_stopped")
+    await journal.flush(store)
+    assert not store.mock_calls
