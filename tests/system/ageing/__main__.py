@@ -9,18 +9,20 @@ A run lasts until both the minutes and the days are over. It ends with 0 only if
 import argparse
 import json
 import os
+import shutil
 import signal
 import sys
 import tempfile
 import time
 import traceback
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from reconciler.adapters.clock import OFFSET_VARIABLE
 from tests.support.lab.lab_under_test import LabUnderTest, clusterctl, missing
-from tests.system.ageing.cluster import Cluster
+from tests.system.ageing.cluster import SERVERS, Cluster
 from tests.system.ageing.day import DAILY, Days
 from tests.system.ageing.judge import FEWEST_DAYS, Verdict, verdicts
 from tests.system.ageing.rules import RULES
@@ -89,6 +91,10 @@ def _age(directory: Path, minutes: float, fewest_days: int) -> None:
             for command in ("status", "events"):
                 told = clusterctl(command, check=False)
                 (directory / f"{command}.txt").write_text(told.stdout + told.stderr)
+            for server in SERVERS:  # the logs are removed with the lab
+                with suppress(Exception):
+                    log = cluster.root(server) / "var/log/clusterctl/agent.log"
+                    shutil.copyfile(log, directory / f"agent-{server}.log")
             raise
 
 
