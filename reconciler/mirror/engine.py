@@ -4,6 +4,7 @@ It creates the roles, the exported file and both ends of the network, and dispat
 The commands of the control socket are in `commands`.
 """
 
+import gc
 import os
 import secrets
 import sys
@@ -38,6 +39,9 @@ SEAL_AFTER_S = 1.0
 """
 
 CHECK_SEAL_EVERY_S = 10.0
+COLLECT_EVERY_S = 10.0
+"""An ended connection is a cycle of a few objects that holds a whole TLS context. Python counts
+only the objects, so its own collection would come thousands of connections later."""
 
 
 class EngineError(Exception):
@@ -67,6 +71,7 @@ class Engine:
         self._told: dict[str, Any] = {}
         self.listening = self._listen()
         self._seal_at = time.monotonic() + SEAL_AFTER_S
+        self._collect_at = time.monotonic() + COLLECT_EVERY_S
         with suppress(OSError):  # the check is repeated before the disk is used
             self._check_seal()
         self.do: Callable[[dict[str, Any], Answer], None] = lambda *_: None
@@ -177,6 +182,9 @@ class Engine:
             self._seal_at = now + CHECK_SEAL_EVERY_S
             self._seal()
         self._tell_changes()
+        if now >= self._collect_at:
+            self._collect_at = now + COLLECT_EVERY_S
+            gc.collect()  # only over the objects that were created since the start
 
     def _seal(self) -> None:
         """Check an idle disk against its stored fingerprint, or store one if it has none."""
