@@ -109,6 +109,7 @@ class StatusLoop:
                     self._written[operation.key] = operation.value
                 else:
                     self._written.pop(operation.key, None)
+                    self._revisions.pop(operation.key, None)
         if self._timed_out and self._rewrite_at is None:
             self._rewrite_at = self._state.clock.now() + LATE_WRITE_S
 
@@ -142,12 +143,7 @@ class StatusLoop:
             transaction = Transaction((Unchanged(guard.key, known),), operations, guard.key)
             result = await self._state.store.commit(transaction, timeout_s=1.0)
             if result.succeeded:
-                self._revisions[guard.key] = result.revision
-                for op in operations:
-                    if isinstance(op, Put):
-                        self._revisions[op.key] = result.revision
-                    else:
-                        self._revisions.pop(op.key, None)
+                self._revisions |= {op.key: result.revision for op in part if isinstance(op, Put)}
                 return
             # An earlier agent of this server wrote this version, so replace that one.
             found = result.found.get(guard.key)

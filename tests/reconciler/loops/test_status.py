@@ -124,3 +124,10 @@ def test_a_new_boot_repeats_which_resources_came_up_in_the_present_epoch(epoch, 
     record = Ownership(group="db", owner="n1", epoch=2, boot_id="earlier")
     state.cache.maps["groups"]["db"] = Mock(record=record)
     assert ("data" in server.loop._with_earlier_boot(stopped).proven) is repeated
+
+
+async def test_nothing_is_kept_about_a_deleted_status():
+    server = Server()
+    await server.publish("heard")
+    await server.publish(None)
+    assert KEY not in {*server.loop._written, *server.loop._revisions, *server.loop._texts}
