@@ -15,6 +15,8 @@ from reconciler.files import replace_file
 from tests.support.lab.lab_under_test import SOURCE, TOOLS, LabUnderTest, eventually, in_process
 
 SERVERS = ("n1", "n2", "n3")
+MIRRORS = {"moving": 7788, "steady": 7789}
+"""The groups with a mirrored disk, and their ports."""
 PATIENCE_S = 150.0
 DAY_S = 24 * 3600
 SHORTEST_RETENTION_S = 600
@@ -43,9 +45,9 @@ def document(kind: str, name: str, **spec: object) -> dict[str, Any]:
     return {"apiVersion": "clusterctl/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
 
 
-def program(name: str, group: str, first: str = "echo started") -> dict[str, Any]:
+def program(name: str, group: str, first: str = "echo started", **more: object) -> dict[str, Any]:
     command = ["sh", "-c", f"{first}; exec sleep infinity"]
-    return document("Resource", name, group=group, type="application", command=command)
+    return document("Resource", name, group=group, type="application", command=command, **more)
 
 
 def monitor(name: str, resource: str, check: str, **more: object) -> dict[str, Any]:
@@ -65,16 +67,17 @@ def _mirror(group: str, port: int) -> list[dict[str, Any]]:
 def _lasting() -> list[dict[str, Any]]:
     """`web` moves and fails, `moving` moves with its mirror, and `steady` is never interrupted."""
     writer = {"command": ["python3", "-S", "-c", WRITER], "logLimit": "8KiB"}
+    # Its log fills within days. With the default limit it would seem to grow during the whole run.
+    start = "printf '%01000d\\n' 0; rm -f /srv/ill; echo >> /srv/starts"
     recovery = {"retry": 0, "resetAfter": 1, "recovery": {"restarts": 100}}
     return [
         document("Group", "web", servers=SERVERS, restarts={"max": 100, "window": "1s"}),
         document(
             "Resource", "web-address", group="web", type="floating-ip", address="10.77.2.100/24"
         ),
-        program("web-server", "web", "echo started; rm -f /srv/ill; echo >> /srv/starts"),
+        program("web-server", "web", start, logLimit="4KiB"),
         monitor("web-health", "web-server", "test ! -e /srv/ill", **recovery),
-        *_mirror("moving", 7788),
-        *_mirror("steady", 7789),
+        *(one for group, port in MIRRORS.items() for one in _mirror(group, port)),
         document("Resource", "writer", group="steady", type="application", **writer),
         document("Listener", "console", network="private", serve=["console", "metrics"]),
         document("Notifier", "logbook", script={"text": "#!/bin/sh\necho >> /srv/notices\n"}),

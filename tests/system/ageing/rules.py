@@ -3,7 +3,8 @@
 from clusterctl.access import audit
 from reconciler.adapters import journal
 from reconciler.diagnostics import decisions
-from tests.system.ageing.cluster import SERVERS, WAL_FILES
+from reconciler.mirror.log import LOG_BYTES
+from tests.system.ageing.cluster import MIRRORS, SERVERS, WAL_FILES
 from tests.system.ageing.day import WEEK
 from tests.system.ageing.judge import AsAtFirst, Ceiling, Level, Rule, Shown, Unchanged
 
@@ -51,6 +52,8 @@ RULES: dict[str, Rule] = {
     # Besides those that are kept: one is prepared, and etcd purges only every 30 s.
     "write-ahead log": Ceiling((WAL_FILES + 2) * WAL_BYTES * 1.05),
     "event files": Ceiling(2 * (journal.FILE_LIMIT_BYTES + MIB)),
+    # Each engine keeps two logs, and for each a file of time stamps with the same limit.
+    "mirror logs": Ceiling(len(MIRRORS) * 4 * (LOG_BYTES + 4 * KIB)),
     "decisions": Ceiling(decisions.KEPT + 1),  # one may be half written
     "decision bytes": Shown(),
     "journal": Shown(),  # on a real server this is systemd's journal, which has its own limits

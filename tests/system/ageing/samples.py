@@ -5,11 +5,13 @@ import resource
 import time
 from collections import Counter
 from contextlib import suppress
+from fnmatch import fnmatch
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
 from reconciler.adapters.etcd.store import EtcdStore
+from reconciler.mirror.log import LOG as ENGINE_LOG
 from reconciler.ports.store import KeyValue
 from tests.support.lab.lab_under_test import clusterctl
 from tests.system.ageing.cluster import SERVERS, Cluster, ctl
@@ -24,11 +26,12 @@ LASTING = {
 """Each of these must be found, and its oldest process must last the whole run."""
 _NAMES = {"bootstrap.enrolment": "enrolment", "quick_status.service": "quick_status"}
 _HISTORIES = {
-    "state/etcd/member/wal/": "write-ahead log",
-    "state/etcd/": "database",
-    "state/events.": "event files",
-    "state/decisions/": "decision bytes",
+    "state/etcd/member/wal/*": "write-ahead log",
+    "state/etcd/*": "database",
+    "state/events.*": "event files",
+    "state/decisions*": "decision bytes",  # with their folder, which grows until it is full
     "state/dropped-epochs.json": "epochs file",
+    f"run/mirrors/*/*{ENGINE_LOG}*": "mirror logs",  # with the rotated one, and the time stamps
     "log/agent.log": "journal",
     "log/etcd.log": "journal",
     "log/enrolment.log": "journal",
@@ -92,12 +95,12 @@ def _disks(server: str, root: Path) -> Sample:
         for directory, folders, files in os.walk(top):
             for path in (Path(directory, one) for one in (*folders, *files)):
                 place = f"{name}/{path.relative_to(top)}"
-                history = next((v for k, v in _HISTORIES.items() if place.startswith(k)), "")
+                history = next((v for k, v in _HISTORIES.items() if fnmatch(place, k)), "")
                 with suppress(FileNotFoundError):  # it was just replaced or rotated
                     size = _size(path, exact=history == "epochs file")
                     found[f"{history}: {server}" if history else f"disk: {server} {name}"] += size
                     found[f"files: {server} {name}"] += not history
-                    found[f"decisions: {server}"] += history == "decision bytes"
+                    found[f"decisions: {server}"] += place.startswith("state/decisions/")
     return dict(found)
 
 
