@@ -365,19 +365,26 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
         """Send the command, and poll until the requested power state is reached.
 
         While the power changes, BMCs are busy or give invalid responses. A command that was
-        temporarily refused or not answered is resent. At the deadline, raises `FenceError` with the
-        last error.
+        temporarily refused or not answered is resent. If that is not allowed, polling goes on,
+        because an unanswered command may still take effect. At the deadline, raises `FenceError`
+        with the last error.
         """
         pause, longest = self.pauses_s
-        answered, send_at = False, time.monotonic()
+        answered, is_sent, send_at = False, False, time.monotonic()
+        final: FenceError | None = None
         trouble = FenceError(f"{self._name()} reports no power state after the command")
         while True:
             refused: FenceError | None = None
-            if not answered and time.monotonic() >= send_at:
+            if not answered and final is None and time.monotonic() >= send_at:
                 try:
                     answered = self._command(session, attempt, wanted, may_leave)
+                    is_sent = True
                 except TryAgainError as error:
                     refused = error
+                except FenceError as error:
+                    if not is_sent:
+                        raise
+                    final = error
                 send_at = time.monotonic() + _RESEND_S
             try:
                 state = self._power(session, attempt)
@@ -393,4 +400,4 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
             attempt.pause(pause)
             pause = min(pause * 2, longest)
             if attempt.is_over():
-                raise trouble
+                raise final or trouble

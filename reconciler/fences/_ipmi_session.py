@@ -41,7 +41,8 @@ _BACKOFF_S = 0.2
 _CLOSE_S = 0.5
 _MIN_TIMEOUT_S = 0.05
 
-_NODE_BUSY = b"\xc0"
+_BUSY = (b"\xc0", b"\xc3")  # busy, timed out
+_NOT_READY = (b"\xd1", b"\xd2")  # its firmware is being updated, or it is starting
 # Completion codes of temporary errors: busy, timed out, out of space, being updated, starting, not
 # in the present state, unspecified.
 _FOR_NOW = (0xC0, 0xC3, 0xC4, 0xCE, 0xD0, 0xD1, 0xD2, 0xD5, 0xFF)
@@ -93,10 +94,13 @@ class IpmiSession:
         """Return the system GUID as 32 hexadecimal digits, in the byte order that the BMC sent.
 
         Return None if the BMC has no GUID. BMCs report that with many different completion codes.
+        Raises `TryAgainError` for a BMC that is not ready, because it may belong to another server.
         """
         for _ in range(_GUID_TRIES):
             answer = self._ask(attempt, _APPLICATION, bytes([_SYSTEM_GUID]))
-            if answer[:1] != _NODE_BUSY:
+            if answer[:1] in _NOT_READY:
+                _checked(self._target, answer, "the request for its GUID")
+            if answer[:1] not in _BUSY:
                 break
             attempt.pause(_BACKOFF_S)
         return answer[1:17].hex() if answer[:1] == b"\0" and len(answer) >= 17 else None

@@ -332,6 +332,9 @@ class AgentDevice:
             try:
                 until = may_start()
             except FenceError as error:
+                # A program that failed may have sent its command, which can still take effect.
+                if trouble and await self._await(wanted, end, end) is None:
+                    return
                 raise trouble or error from None
             try:
                 await self._act(wanted, until)

@@ -88,7 +88,9 @@ class IpmiDevice(BmcDevice[Ipmi, IpmiSession]):
         return IpmiSession(target, attempt)
 
     def _look(self, session: IpmiSession, attempt: Attempt) -> tuple[str | None, PowerState]:
-        return session.guid(attempt), session.power(attempt)
+        # A BMC that is starting refuses every request, which must not read as "it has no GUID".
+        power = session.power(attempt)
+        return session.guid(attempt), power
 
     def _power(self, session: IpmiSession, attempt: Attempt) -> PowerState:
         return session.power(attempt)

@@ -104,8 +104,8 @@ class PoisonPillDevice:
         """Write a reset request (the pill), and wait until the watchdog must have reset the server.
 
         Raises `FenceError` without writing anything in two cases: the server's watchdog promise on
-        the disk is from a boot that is not in `boots`, or the permission to fence would expire
-        during the wait.
+        the disk is from a boot that is not in `boots`, or the permission to fence or the timeout
+        would expire during the wait.
         """
         return await in_thread(
             lambda attempt, deliver: deliver(self._end(attempt, valid_until, boots, wanted)),
@@ -121,6 +121,7 @@ class PoisonPillDevice:
         began = time.monotonic()
         try:
             said = await self._call(lambda disk: str(_wait_s(disk.promise())))
+            _check_timeout(float(said), self._settings.timeout)
         except FenceError as error:
             return SelfTest(False, str(error), (time.monotonic() - began) * 1000)
         detail = f"a poison pill resets {self._settings.server} within {float(said):.1f} s"
@@ -170,6 +171,7 @@ class PoisonPillDevice:
                     f"but the permission to fence expires in {left:.1f} s: "
                     "shorten the watchdog or mailbox timeout"
                 )
+            _check_timeout(wait, attempt.remaining())
             attempt.check()
             wanted()
             disk.write_pill(str(promise["boot_id"]))
@@ -262,6 +264,15 @@ class _Disk:
         if size < BLOCK:
             raise FenceError(f"{self._settings.disk} is too small for a heartbeat disk")
         return self._buffer[:]
+
+
+def _check_timeout(wait_s: float, left_s: float) -> None:
+    """Raise `FenceError` if a pill would reset the server, but time out before it proves that."""
+    if wait_s + _LISTEN_S > left_s:
+        raise FenceError(
+            f"a poison pill needs {wait_s + _LISTEN_S:.1f} s, but its timeout leaves "
+            f"{left_s:.1f} s: raise the timeout of this fencing level"
+        )
 
 
 def _wait_s(promise: dict[str, Any]) -> float:

@@ -76,6 +76,21 @@ async def test_a_pdu_that_somebody_is_logged_in_to_is_tried_again(
     assert report.after is PowerState.OFF
 
 
+async def test_a_failed_command_is_awaited_although_it_may_not_be_repeated(
+    fake: Fake, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(agent, "_RETRY_S", 0.0)
+    fake.fault("refuses 1")
+
+    def wanted() -> None:
+        if "off []" in fake.calls():
+            fake.state.write_text("off")
+            raise FenceError("heard again")
+
+    assert (await fake.device().power_off(later(), wanted=wanted)).after is PowerState.OFF
+    assert fake.calls().count("off []") == 1
+
+
 @pytest.mark.parametrize("boots", [("b1",), ("b2",), ()])
 async def test_an_off_after_the_time_counts_at_the_next_attempt(
     fake: Fake, boots: tuple[str, ...], monkeypatch

@@ -6,6 +6,7 @@ import pytest
 
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.fences import _bmc
+from reconciler.fences._ipmi_session import IpmiSession
 from reconciler.fences.ipmi import Ipmi, IpmiDevice
 from reconciler.ports.power import FenceError, PowerState
 from tests.reconciler.fences import ipmi_wire
@@ -85,7 +86,8 @@ async def test_one_lost_packet_ends_no_attempt(bmc: Bmc, lost: int) -> None:
 async def test_a_lost_command_is_checked_again_before_it_is_repeated(
     bmc: Bmc, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(_bmc, "_RESEND_S", 0.1)
+    virtual_deadlines.for_bmcs(monkeypatch)
+    monkeypatch.setattr(_bmc, "_RESEND_S", 0.0)
     asked = []
 
     def wanted() -> None:
@@ -95,8 +97,25 @@ async def test_a_lost_command_is_checked_again_before_it_is_repeated(
             raise FenceError("heard again")
 
     with pytest.raises(FenceError, match="heard again"):
-        await device(bmc).power_off(LATER, wanted=wanted)
+        await device(bmc, timeout="2s").power_off(LATER, wanted=wanted)
     assert (len(asked), bmc.commands) == (2, [])
+
+
+async def test_an_unanswered_command_is_awaited_although_it_may_not_be_repeated(
+    bmc: Bmc, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Otherwise the server goes off after the fence has been recorded as failed."""
+    monkeypatch.setattr(_bmc, "_RESEND_S", 0.0)
+    control = IpmiSession.control
+    monkeypatch.setattr(IpmiSession, "control", lambda *args: not control(*args))
+    bmc.reads_until_off = 4
+
+    def wanted() -> None:
+        if bmc.commands:
+            raise FenceError("heard again")
+
+    assert (await device(bmc).power_off(LATER, wanted=wanted)).after is PowerState.OFF
+    assert bmc.commands == [0]
 
 
 async def test_a_bmc_that_is_away_after_the_command_is_waited_for(bmc: Bmc) -> None:
@@ -142,6 +161,19 @@ async def test_any_refusal_to_tell_the_guid_means_that_there_is_none(bmc: Bmc, c
     with pytest.raises(FenceError, match="reports no system GUID"):
         await device(bmc, guid=GUID).power_off(LATER)
     assert (await device(bmc).power_off(LATER)).guid is None
+
+
+@pytest.mark.parametrize("codes", [[0xC0] * 2, [0xC3] * 2, [0xD1] * 5, [0xD2] * 5])
+async def test_a_bmc_that_is_not_ready_is_asked_again_for_its_guid(bmc: Bmc, codes) -> None:
+    """Without the GUID, nothing shows that the BMC belongs to another server."""
+    bmc.codes = {(APPLICATION, SYSTEM_GUID): list(codes)}
+    assert (await device(bmc).self_test()).guid == GUID
+
+
+async def test_the_guid_is_asked_for_only_once_the_bmc_has_started(bmc: Bmc) -> None:
+    refusals = [0xFF]
+    bmc.codes = {(APPLICATION, SYSTEM_GUID): refusals, (CHASSIS, STATUS): refusals}
+    assert (await device(bmc).self_test()).guid == GUID
 
 
 @pytest.mark.parametrize("digit", ["0", "f"])

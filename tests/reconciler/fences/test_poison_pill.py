@@ -170,6 +170,16 @@ async def test_nothing_is_written_when_the_right_to_fence_ends_too_early(
     assert pill(disk) is None
 
 
+async def test_nothing_is_written_when_the_timeout_ends_too_early(disk, server) -> None:
+    server.box.wanted_s = 100
+    server.visit()
+    with pytest.raises(FenceError, match="raise the timeout"):
+        await device(disk).power_off(later(1000.0), BOOTS)
+    assert pill(disk) is None
+    found = await device(disk).self_test()
+    assert (found.ok, "raise the timeout" in found.detail) == (False, True)
+
+
 async def test_the_self_test_tells_what_is_missing(disk: Path, server: Server) -> None:
     assert not (await device(disk).self_test()).ok
     server.visit()
