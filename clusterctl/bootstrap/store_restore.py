@@ -22,7 +22,14 @@ from reconciler.decide.servers.store_life import LAST_GENERATION
 from reconciler.ports.store import Delete, Put, Transaction, Unchanged
 
 ASK_EVERY_S = 0.3
-STALE_PREFIXES = ("operations/", "preparations/", "surveys/", "challenges/", "answers/")
+STALE_PREFIXES = (
+    "operations/",
+    "preparations/",
+    "surveys/",
+    "challenges/",
+    "answers/",
+    "departures/",
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,6 +14,7 @@ from reconciler.decide.records import (
     Challenge,
     Coordinator,
     Cordon,
+    Departure,
     Drill,
     FenceIntent,
     FenceRecord,
@@ -97,6 +98,7 @@ class StoredRecords:
     verdicts: Mapping[str, Verdict] = field(default_factory=dict)
     operations: Mapping[str, Operation] = field(default_factory=dict)
     preparations: Mapping[str, Prepared] = field(default_factory=dict)
+    departures: Mapping[str, Departure] = field(default_factory=dict)
     surveys: Mapping[str, Surveys] = field(default_factory=dict)
     challenges: Mapping[str, Challenge] = field(default_factory=dict)
     answers: Mapping[str, Answer] = field(default_factory=dict)

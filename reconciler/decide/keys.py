@@ -100,6 +100,9 @@ class Keys:
     def cordon(self, server: str) -> str:
         return f"{self.root}run/cordons/{server}"
 
+    def departure(self, server: str) -> str:
+        return f"{self.root}run/departures/{server}"
+
     def pause(self, name: str) -> str:
         return f"{self.root}run/pauses/{name}"
 

@@ -18,6 +18,7 @@ from reconciler.decide.records import (
     Challenge,
     Coordinator,
     Cordon,
+    Departure,
     Drill,
     FenceIntent,
     FenceOutcome,
@@ -411,6 +412,7 @@ class Snapshot:
     operations: Mapping[str, Stored[Operation]] = field(default_factory=dict)
     preparations: Mapping[str, Stored[Prepared]] = field(default_factory=dict)
     surveys: Mapping[str, Stored[Surveys]] = field(default_factory=dict)
+    departures: Mapping[str, Stored[Departure]] = field(default_factory=dict)
     verdicts: Mapping[str, Stored[Verdict]] = field(default_factory=dict)
     group_status: Mapping[tuple[str, str], GroupStatus] = field(default_factory=dict)
     monitor_status: Mapping[tuple[str, str], MonitorStatus] = field(default_factory=dict)

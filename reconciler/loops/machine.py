@@ -9,8 +9,13 @@ groups. Self-fencing does not use this module, because it must not be limited or
 from reconciler.decide.actions import ActOnMachine, ForgetMachineActions
 from reconciler.decide.device_identity import Known
 from reconciler.decide.fencing.identities import known
-from reconciler.decide.local.machine_actions import IN_ORDER, MachineAction, needed_by_the_rest
-from reconciler.decide.records import OperationKind, Phase, Requester
+from reconciler.decide.local.machine_actions import (
+    IN_ORDER,
+    MachineAction,
+    has_announced,
+    needed_by_the_rest,
+)
+from reconciler.decide.records import Departure, OperationKind, Phase, Requester
 from reconciler.decide.servers.drain import is_leaving
 from reconciler.decide.servers.handover import awaits_handover
 from reconciler.decide.snapshot import PastAction
@@ -19,6 +24,7 @@ from reconciler.loops.fence import required_guid
 from reconciler.loops.state import AgentState
 from reconciler.ports.machine import ResetRefused
 from reconciler.ports.power import FenceError, Power
+from reconciler.ports.store import Delete, Put, StoreError, Transaction
 
 LEAVE_S = 20.0
 """The timeout for evacuating groups. After it the action is taken, whatever still runs."""
@@ -28,6 +34,9 @@ EVENTS_LEAVE_S = 0.5
 
 MAJORITY_WAIT_S = 5.0
 """How long an action waits for the other servers' majority, so that a stall does not cancel it."""
+
+ANNOUNCE_S = 5.0
+"""How long the store may take to accept an announcement or its withdrawal, as in an election."""
 
 _POLL_S = 0.1
 _RETRY_S = 2.0
@@ -71,19 +80,57 @@ class MachineActions:
             if not self._remember((*state.machine_actions, past)[-_REMEMBERED:]):
                 return  # an action that is not counted could be repeated forever
             state.events.emit("machine_action_taken", action=action, reason=reason)
-            chosen, before = MachineAction(action), state.snapshot()
-            if chosen in IN_ORDER:
-                await self._evacuate(reason)
-            await state.clock.sleep(EVENTS_LEAVE_S)
-            if why := await self._lasting_need():
-                state.events.emit("machine_action_suppressed", action=action, reason=why)
-                # A shutdown that was already under way has the same drain, and keeps it.
-                if chosen in IN_ORDER and not (before and is_leaving(before, state.me)):
-                    await self._stay(why)
-                return
-            await self._end(chosen, reason)
+            if not await self._depart(MachineAction(action), reason):
+                await self._withdraw()
         finally:
             self._busy = False
+
+    async def _depart(self, action: MachineAction, reason: str) -> bool:
+        """Take the action in turn with other servers; return whether this server is going down."""
+        state = self._state
+        before, leave_until = state.snapshot(), state.clock.now() + LEAVE_S
+        await self._announce()
+        if action in IN_ORDER:
+            await self._evacuate(reason, leave_until)
+        await state.clock.sleep(EVENTS_LEAVE_S)
+        if why := await self._lasting_need():
+            state.events.emit("machine_action_suppressed", action=action.value, reason=why)
+            # A shutdown that was already under way has the same drain, and keeps it.
+            if action in IN_ORDER and not (before and is_leaving(before, state.me)):
+                await self._stay(why)
+            return False
+        return await self._end(action, reason)
+
+    async def _announce(self) -> None:
+        """Store that this server is about to go, and wait until that record has come back.
+
+        Records arrive in order, so every earlier announcement is known by then. A server that
+        cannot reach the store goes by what it knows.
+        """
+        state, is_written = self._state, False
+        end = state.clock.now() + ANNOUNCE_S
+        while (own := state.own_session) is not None and state.clock.now() < end:
+            if not is_written:
+                record = Departure(server=state.me, incarnation=own.incarnation)
+                put = Put(state.keys.departure(state.me), record.to_bytes(), own.lease)
+                is_written = await self._write(put)
+            if is_written and (now := state.snapshot()) and has_announced(now, state.me):
+                return
+            await state.clock.sleep(_POLL_S)
+
+    async def _withdraw(self) -> None:
+        """Delete the announcement, so that other servers can take their final actions."""
+        state = self._state
+        delete, end = Delete(state.keys.departure(state.me)), state.clock.now() + ANNOUNCE_S
+        while not await self._write(delete) and state.clock.now() < end:
+            await state.clock.sleep(_POLL_S)
+
+    async def _write(self, change: Put | Delete) -> bool:
+        try:
+            await self._state.store.commit(Transaction((), (change,)), timeout_s=1.0)
+        except StoreError:
+            return False
+        return True
 
     def _remember(self, actions: tuple[PastAction, ...]) -> bool:
         try:
@@ -98,7 +145,7 @@ class MachineActions:
         self._state.wake()
         return True
 
-    async def _evacuate(self, reason: str) -> None:
+    async def _evacuate(self, reason: str, end: float) -> None:
         """Drain this server until its next reboot, as a graceful shutdown does.
 
         The server accepts no new groups, and its groups move to other servers. In a pair, the other
@@ -107,7 +154,6 @@ class MachineActions:
         state = self._state
         name = (Requester.FINAL_ACTION, state.me)
         await ask(state, OperationKind.DRAIN, f"server/{state.me}", name, reason, state.boot_id)
-        end = state.clock.now() + LEAVE_S
         while (self._runs_something() or self._awaits_spare()) and state.clock.now() < end:
             await state.clock.sleep(_POLL_S)
 
@@ -136,8 +182,8 @@ class MachineActions:
     def _runs_something(self) -> bool:
         return any(group.phase is not Phase.OFFLINE for group in self._state.local_groups.values())
 
-    async def _end(self, action: MachineAction, reason: str) -> None:
-        """Stop the machine or the agent, as `action` requires.
+    async def _end(self, action: MachineAction, reason: str) -> bool:
+        """Stop the machine or the agent, as `action` requires; return whether it is stopping.
 
         If that fails, the machine is reset, because it must not keep running.
         """
@@ -146,16 +192,16 @@ class MachineActions:
             if self._runs_something():
                 why = "groups are still running on this server"
                 state.events.emit("machine_action_suppressed", action=action, reason=why)
-                return
+                return False
             state.ended.set()
-            return
+            return True
         try:
             if action in (MachineAction.SHUTDOWN, MachineAction.POWER_OFF):
                 await machine.power_off(reason)
-                return
+                return True
             if action is MachineAction.CRASH:
                 await machine.crash(reason)
-                return
+                return True
             if action is MachineAction.POWER_CYCLE:
                 await self._cycle()
         except ResetRefused as error:
@@ -165,6 +211,8 @@ class MachineActions:
             await machine.reset(reason)
         except ResetRefused as error:
             state.events.emit("machine_reset_refused", reason=reason, error=str(error))
+            return False
+        return True
 
     async def _cycle(self) -> None:
         """Power-cycle this server with its own fence devices, using the first one that works."""

@@ -12,6 +12,7 @@ STORIES: tuple[Story, ...] = (
     monitors.flapping,
     monitors.final_action,
     monitors.reboot,
+    monitors.two_final_actions,
     monitors.recovery_waits_for_the_operator,
     monitors.lost_store,
 )

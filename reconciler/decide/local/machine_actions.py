@@ -74,9 +74,20 @@ def needed_by_the_rest(snapshot: Snapshot) -> str:
     One fault often hits several servers at once. Of those that are leaving, the first one goes.
     """
     turns = {n: one.mod_revision for n, one in snapshot.cordons.items() if is_leaving(snapshot, n)}
+    for name, stored in snapshot.departures.items():
+        if has_announced(snapshot, name):
+            turns[name] = min(stored.mod_revision, turns.get(name, stored.mod_revision))
     own = turns.get(snapshot.me, float("inf"))
     earlier = {name for name, turn in turns.items() if (turn, name) < (own, snapshot.me)}
     return needed_here(snapshot, earlier)
+
+
+def has_announced(snapshot: Snapshot, server: str) -> bool:
+    """Return whether the server has announced a final action in its current session."""
+    stored, session = snapshot.departures.get(server), snapshot.sessions.get(server)
+    if stored is None or session is None:
+        return False
+    return stored.record.incarnation == session.record.incarnation
 
 
 def needed_here(snapshot: Snapshot, leaving: Container[str] = ()) -> str:

@@ -138,6 +138,16 @@ class Challenge(Record):
     deaf: bool = False
 
 
+class Departure(Record):
+    """A server's announcement that it takes a final action on itself (run/departures/<server>).
+
+    It is bound to the lease of the session `incarnation`.
+    """
+
+    server: str
+    incarnation: str
+
+
 class Answer(Record):
     """A server's reply to a liveness `Challenge`, with the same nonce (run/answers/<server>)."""
 

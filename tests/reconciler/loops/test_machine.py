@@ -6,13 +6,13 @@ from typing import Any
 import pytest
 
 from reconciler.decide.actions import ActOnMachine, ForgetMachineActions
-from reconciler.decide.records import Cordon, KnownDevice, Operation, Phase
+from reconciler.decide.records import Cordon, Departure, KnownDevice, Operation, Phase
 from reconciler.decide.snapshot import LocalGroup, PastAction, Snapshot
 from reconciler.loops.machine import MachineActions
 from reconciler.loops.state import AgentState
 from reconciler.ports.machine import ResetRefused
 from reconciler.ports.power import FenceError
-from reconciler.ports.store import CommitResult, Put, Transaction, Unavailable
+from reconciler.ports.store import CommitResult, Delete, Put, Transaction, Unavailable
 from tests.support.decide.build import KEYS, Scene, boot
 from tests.support.decide.pair_scene import PairScene
 from tests.support.simulator.ports import SimLocalState
@@ -72,12 +72,16 @@ class Store:
 
     def __init__(self) -> None:
         self.written: list[Operation] = []
+        self.departures: list[Put | Delete] = []
         self.away = False
 
-    async def commit(self, transaction: Transaction) -> CommitResult:
+    async def commit(self, transaction: Transaction, timeout_s: float = 1.0) -> CommitResult:
         if self.away:
             raise Unavailable("away")
         for operation in transaction.operations:
+            if operation.key == KEYS.departure("n1"):
+                self.departures.append(operation)
+                continue
             assert isinstance(operation, Put)
             self.written.append(Operation.from_bytes(operation.value))
         return CommitResult(True, len(self.written))
@@ -273,7 +277,7 @@ async def test_the_end_of_that_drain_outlasts_an_election() -> None:
     agent, lost = Agent("power-off"), Scene().no_session("n2").silence("n2")
     agent.state.snapshot, commit = lost.snapshot, agent.store.commit
 
-    async def after_the_election(transaction: Transaction) -> CommitResult:
+    async def after_the_election(transaction: Transaction, **_: float) -> CommitResult:
         agent.store.away = 101.0 < agent.clock.time < 110.0
         return await commit(transaction)
 
@@ -292,3 +296,49 @@ async def test_of_two_servers_that_leave_at_once_only_the_first_goes(
     agent.state.snapshot = scene.snapshot
     await agent.hand.take("reboot", "it broke")
     assert agent.machine.told == told
+
+
+def announce(scene: Scene, server: str, incarnation: str = "") -> None:
+    own = incarnation or scene.tables["sessions"][server].record.incarnation
+    scene.put("departures", server, Departure(server=server, incarnation=own))
+
+
+def in_session(*obeys: str) -> tuple[Agent, Scene]:
+    agent, scene = Agent(*obeys), Scene()
+    agent.state.snapshot, agent.state.own_session = scene.snapshot, scene.snapshot().own_session
+    return agent, scene
+
+
+@pytest.mark.parametrize("action", ["crash", "power-off", "reboot"])
+@pytest.mark.parametrize(("order", "goes"), [(("n1", "n2"), True), (("n2", "n1"), False)])
+async def test_of_two_servers_that_announce_an_action_only_the_first_goes(action, order, goes):
+    """Both records arrive late here, so the decision must wait for them."""
+    agent, scene = in_session("crash", "power-off", "reset")
+
+    def snapshot() -> Snapshot:
+        if agent.clock.time > 102.0 and not scene.tables["departures"]:
+            for name in order:
+                announce(scene, name)
+        return scene.snapshot()
+
+    agent.state.snapshot = snapshot
+    await agent.hand.take(action, "it broke")
+    assert bool(agent.machine.told) is goes
+    put, *later = agent.store.departures
+    assert put.lease == agent.state.own_session.lease
+    assert later == ([] if goes else [Delete(put.key)])
+
+
+async def test_the_announcement_of_an_earlier_session_holds_nobody_up() -> None:
+    agent, scene = in_session("crash")
+    announce(scene, "n2", "earlier")
+    announce(scene, "n1")
+    await agent.hand.take("crash", "it broke")
+    assert agent.machine.told == ["crash"]
+
+
+async def test_a_server_that_cannot_be_reset_withdraws_its_announcement() -> None:
+    agent, scene = in_session()
+    announce(scene, "n1")
+    await agent.hand.take("crash", "it broke")
+    assert [type(one) for one in agent.store.departures] == [Put, Delete]

@@ -1,5 +1,6 @@
 """What an agent has of its simulated machine: its events and its power."""
 
+import asyncio
 from typing import TYPE_CHECKING, Any
 
 from tests.support.simulator.facts import Told
@@ -37,6 +38,8 @@ class SimMachine:
 
     async def power_off(self, reason: str) -> None:
         self._cluster.world.note("power_off", server=self._server, reason=reason)
+        if takes_s := self._cluster.world.hosts[self._server].shutdown_s:
+            await asyncio.sleep(takes_s)
         self._cluster.set_power(self._server, False, "itself")
 
     async def crash(self, reason: str) -> None:

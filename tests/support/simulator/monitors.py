@@ -145,6 +145,24 @@ async def reboot(cluster: SimCluster) -> None:
     expect(happened(cluster, "reset") == 1, "one reboot")
 
 
+async def two_final_actions(cluster: SimCluster) -> None:
+    """One fault hits two of three servers at once. They take turns, so the store survives."""
+    await all_up(cluster)
+    recovery = {"restarts": 0, "failovers": 0, "finalAction": "power-off"}
+    watch(cluster, target="server", timing="always", recovery=recovery)
+    await until(cluster, lambda: is_in(cluster, "n3", MonitorState.HEALTHY), "healthy on n3")
+    for server in ("n2", "n3"):
+        cluster.world.hosts[server].shutdown_s = 2.0
+        make_sick(cluster, server)
+
+    def are_both_off() -> bool:
+        return sum(not host.powered for host in cluster.world.hosts.values()) > 1
+
+    await never(cluster, are_both_off, "two servers off at once", for_s=20.0)
+    expect(happened(cluster, "power_off") >= 1, "one goes")
+    expect(runs_on(cluster, "n1"), "the group runs on")
+
+
 async def recovery_waits_for_the_operator(cluster: SimCluster) -> None:
     """While a move is under way a faulty monitor does nothing to the group."""
     await all_up(cluster)

@@ -73,6 +73,7 @@ class Host:
     machine: int = 1  # changes when the server is replaced by another machine
     has_uuid: bool = True
     slow_drivers_s: float = 0.0
+    shutdown_s: float = 0.0
     failing_drivers: bool = False
     failing_starts: bool = False
     failing_stops: bool = False
