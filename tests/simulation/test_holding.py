@@ -9,7 +9,7 @@ from reconciler.decide.records.maintenance import CLUSTER, Pause, pause_name
 from reconciler.ports.store import Delete, Transaction
 from tests.support.simulator import scenarios
 from tests.support.simulator.cluster import SimCluster
-from tests.support.simulator.facts import Hears, Held, Tick, Up
+from tests.support.simulator.facts import Hears, Held, Tick, Unkillable, Up, Watched
 from tests.support.simulator.holding_setup import held_and_cut_off, hold
 from tests.support.simulator.invariants.self_stop_in_time import SelfStopInTime
 from tests.support.simulator.play import Story, never, play, until
@@ -174,3 +174,18 @@ def test_a_pulse_that_waits_longer_than_the_hold_is_noticed() -> None:
         assert handlers[type(fact)](fact) is None
     assert handlers[Tick](Tick(60.0, (), False)) is None
     assert "still run" in str(handlers[Tick](Tick(80.0, (), False)))
+
+
+@pytest.mark.parametrize(
+    ("killable_at", "allowed", "late"), [(None, 17.0, 18.0), (12.0, 12.9, 13.1)]
+)
+def test_an_unkillable_process_has_until_the_reset(killable_at, allowed, late) -> None:
+    invariant = SelfStopInTime()
+    handlers = invariant.handlers()
+    facts = [Up(0.0, "n1", "a", "a-0", 1, 0), Watched(0.0, "n1", 5.0), Unkillable(1.0, "n1", True)]
+    facts += [Hears(3.0, "n1", False)]
+    facts += [Unkillable(killable_at, "n1", False)] if killable_at else []
+    for fact in facts:
+        assert handlers[type(fact)](fact) is None
+    assert handlers[Tick](Tick(allowed, (), False)) is None
+    assert "still run" in str(handlers[Tick](Tick(late, (), False)))

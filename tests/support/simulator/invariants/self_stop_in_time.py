@@ -5,9 +5,12 @@ may run a tenth too slowly; the rest is the way of a kill. Time in which the mac
 counts for nobody: only a hardware watchdog could act then. An `agent hold` lets it wait longer.
 While the pulse is away it is the agent's to stop, and one that was started without a store knows
 nothing: the next pulse, which inherits since when, has the time of a kill. What began while there
-was none begins with the next.
+was none begins with the next. A process that no signal ends has until the watchdog's reset.
 """
 
+import math
+
+from specs.rules.timing_rules import RESET_S
 from tests.support.simulator.facts import (
     Down,
     Fact,
@@ -18,7 +21,9 @@ from tests.support.simulator.facts import (
     Pulse,
     Renewed,
     Tick,
+    Unkillable,
     Up,
+    Watched,
 )
 from tests.support.simulator.invariants.base import Handler, Invariant
 
@@ -38,6 +43,8 @@ class SelfStopInTime(Invariant):
         self._held: dict[str, float] = {}
         self._no_pulse: set[str] = set()
         self._pulse_since: dict[str, float] = {}
+        self._killable_from: dict[str, float] = {}
+        self._watchdog_s: dict[str, float] = {}
 
     def handlers(self) -> dict[type[Fact], Handler]:
         return {
@@ -49,6 +56,8 @@ class SelfStopInTime(Invariant):
             Hears: self._hears,
             Held: self._hold,
             Renewed: self._renewed,
+            Unkillable: self._unkillable,
+            Watched: self._watched,
             Tick: self._tick,
         }
 
@@ -62,6 +71,7 @@ class SelfStopInTime(Invariant):
         self._frozen.discard(fact.server)
         self._no_pulse.discard(fact.server)
         self._held.pop(fact.server, None)
+        self._watchdog_s.pop(fact.server, None)
         self._restart(fact)
 
     def _freeze(self, fact: Frozen) -> None:
@@ -92,12 +102,20 @@ class SelfStopInTime(Invariant):
     def _renewed(self, fact: Renewed) -> None:
         self._proved[fact.server] = max(fact.sent_at, self._proved.get(fact.server, fact.sent_at))
 
+    def _unkillable(self, fact: Unkillable) -> None:
+        self._killable_from[fact.server] = math.inf if fact.unkillable else fact.at
+
+    def _watched(self, fact: Watched) -> None:
+        self._watchdog_s[fact.server] = fact.timeout_s
+
     def _tick(self, fact: Tick) -> str | None:
         for server, since in self._alone_since.items():
             begin = max(since, self._proved.get(server, since))
             dead_man_s = DEAD_MAN_S + self.tolerance_s
             stops_at = max(begin + dead_man_s / SLOWEST_CLOCK, self._held.get(server, begin))
             due = max(stops_at, self._pulse_since.get(server, begin)) + KILL_S
+            reset_at = due + self._watchdog_s.get(server, math.inf) / SLOWEST_CLOCK + RESET_S
+            due = max(due, min(self._killable_from.get(server, begin) + KILL_S, reset_at))
             running = sorted(self._active.get(server, ()))
             if running and server not in self._frozen | self._no_pulse and fact.at > due:
                 return (
