@@ -225,7 +225,9 @@ class PairLoop:
         if report == self._report:
             return
         before, self._report = self._report, report
-        is_new = report and (before is None or before.condition is not report.condition)
+        # Some conditions need an operator only after they have lasted for a while.
+        told_of = before.condition if before and before.next_command else None
+        is_new = report and report.condition is not told_of
         if report and is_new and report.next_command and report.condition is not Condition.FORKED:
             state.events.emit(
                 "pair_blocked",

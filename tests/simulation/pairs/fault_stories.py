@@ -52,6 +52,16 @@ async def owner_dies_and_returns(cluster: SimCluster) -> None:
     expect(not count(cluster, "pair_blocked"), "nobody is asked to act")
 
 
+async def holder_is_not_heard(cluster: SimCluster) -> None:
+    """The returning server first waits quietly for heartbeats, and then asks for help."""
+    await both_armed(cluster)
+    cluster.set_power("n1", False)
+    await runs_all(cluster, "n2")
+    cut_both_ways(cluster, HEARTBEATS, 30.0)
+    await until(cluster, lambda: count(cluster, "n1 pair_blocked") > 0, "n1 asks for help", 25.0)
+    await protected(cluster)
+
+
 async def owner_hangs(cluster: SimCluster) -> None:
     await both_armed(cluster)
     cluster.freeze("n1")
@@ -399,6 +409,7 @@ async def spares_are_filled(cluster: SimCluster) -> None:
 TARGETS = replace(PAIR, targets=True)
 STORIES: tuple[tuple[Story, Variant], ...] = (
     (owner_dies_and_returns, PAIR),
+    (holder_is_not_heard, PAIR),
     (owner_hangs, PAIR),
     (owner_stalls, PAIR),
     (standby_dies, PAIR),
