@@ -139,3 +139,9 @@ def test_a_drain_right_after_an_undrain_is_not_lost() -> None:
     scene = Scene().cordon("n2").operation(OperationKind.UNDRAIN, "server/n2", "01")
     scene.operation(OperationKind.DRAIN, "server/n2", "02").settle()
     assert "n2" in scene.snapshot().cordons
+
+
+def test_a_drain_that_is_ended_halfway_does_not_stay_open() -> None:
+    made = scene().operation(OperationKind.DRAIN, "server/n1", phase=OperationPhase.RUNNING)
+    text = "the drain of n1 was ended before all groups had left"
+    assert result(made.decide()) == (OperationPhase.FAILED, text)
