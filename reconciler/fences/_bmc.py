@@ -366,21 +366,28 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
 
         While the power changes, BMCs are busy or give invalid responses. A command that was
         temporarily refused or not answered is resent. If that is not allowed, polling goes on,
-        because an unanswered command may still take effect. At the deadline, raises `FenceError`
+        because the earlier command may still take effect. At the deadline, raises `FenceError`
         with the last error.
         """
         pause, longest = self.pauses_s
-        answered, is_sent, send_at = False, False, time.monotonic()
+        answered, is_sent, has_left, send_at = False, False, False, time.monotonic()
         final: FenceError | None = None
         trouble = FenceError(f"{self._name()} reports no power state after the command")
+
+        def leave() -> None:
+            nonlocal has_left
+            may_leave()
+            has_left = True
+
         while True:
             refused: FenceError | None = None
             if not answered and final is None and time.monotonic() >= send_at:
                 try:
-                    answered = self._command(session, attempt, wanted, may_leave)
+                    answered = self._command(session, attempt, wanted, leave)
                     is_sent = True
                 except TryAgainError as error:
-                    refused = error
+                    # Answers such as "timed out" do not rule out that the command was executed.
+                    refused, is_sent = error, has_left
                 except FenceError as error:
                     if not is_sent:
                         raise

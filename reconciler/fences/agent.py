@@ -335,7 +335,7 @@ class AgentDevice:
                 # A program that failed may have sent its command, which can still take effect.
                 if trouble and await self._await(wanted, end, end) is None:
                     return
-                raise trouble or error from None
+                raise (FenceError(f"{trouble}; {error}") if trouble else error) from None
             try:
                 await self._act(wanted, until)
                 trouble = None

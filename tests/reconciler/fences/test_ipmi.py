@@ -6,6 +6,7 @@ import pytest
 
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.fences import _bmc
+from reconciler.fences._attempt import TryAgainError
 from reconciler.fences._ipmi_session import IpmiSession
 from reconciler.fences.ipmi import Ipmi, IpmiDevice
 from reconciler.ports.power import FenceError, PowerState
@@ -114,6 +115,26 @@ async def test_an_unanswered_command_is_awaited_although_it_may_not_be_repeated(
         if bmc.commands:
             raise FenceError("heard again")
 
+    assert (await device(bmc).power_off(LATER, wanted=wanted)).after is PowerState.OFF
+    assert bmc.commands == [0]
+
+
+async def test_so_is_a_command_that_the_bmc_reports_as_timed_out(
+    bmc: Bmc, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_bmc, "_RESEND_S", 0.0)
+    plain = IpmiSession.control
+
+    def control(*args) -> bool:
+        plain(*args)
+        raise TryAgainError("refused chassis control (code 0xc3)")
+
+    def wanted() -> None:
+        if bmc.commands:
+            raise FenceError("heard again")
+
+    monkeypatch.setattr(IpmiSession, "control", control)
+    bmc.reads_until_off = 4
     assert (await device(bmc).power_off(LATER, wanted=wanted)).after is PowerState.OFF
     assert bmc.commands == [0]
 
