@@ -24,6 +24,7 @@ from reconciler.decide.fencing.identities import own_identity
 from reconciler.decide.fencing.plan import FencingPlan, fences_requested, plan_fencing
 from reconciler.decide.fencing.power_on import PowerOnPlan, plan_power_on
 from reconciler.decide.keys import Keys
+from reconciler.decide.local.machine_actions import own_departure
 from reconciler.decide.local.rights import plan_local
 from reconciler.decide.maintenance.cluster_stop import unless_stopped
 from reconciler.decide.maintenance.plan import maintenance_due, plan_maintenance
@@ -140,7 +141,7 @@ def decide_in_steps(snapshot: Snapshot, settled: Settled | None = None) -> Steps
     fencing = plan_fencing(snapshot, keys, mine, cold=barrier_reason(snapshot) is not None)
     local = plan_local(snapshot, keys)
     reports = own_identity(snapshot, keys) + own_preparations(snapshot, keys)
-    reports += own_promise(snapshot, keys)
+    reports += own_promise(snapshot, keys) + own_departure(snapshot, keys)
     base = Decision(
         own_writes=local.releases + claims(snapshot, keys) + reports,
         effects=fencing.effects + local.effects + follow_up(snapshot),

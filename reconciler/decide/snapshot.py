@@ -380,7 +380,7 @@ class Snapshot:
     servers that this one has switched on to the time of the preceding fence. `local_prepared` are
     the groups of other servers that this one has prepared for. `handed_over` maps each asynchronous
     mirror whose last writes this agent saw reach the other side to the epoch at which that
-    happened.
+    happened. `departing` means that this server is taking a final action on itself.
 
     `suspected_at` and `deaf_at` tell since when this server has missed a peer's heartbeats, and
     since when a peer has reported that it hears no majority. `read_off_at` is when a server's own
@@ -454,6 +454,7 @@ class Snapshot:
     links: Mapping[str, LinkReport] = field(default_factory=dict)
     strays: Mapping[str, StrayReport] = field(default_factory=dict)
     machine_actions: tuple[PastAction, ...] = ()
+    departing: bool = False
     system_uuid: str = ""
     suspected_at: Mapping[str, float] = field(default_factory=dict)
     deaf_at: Mapping[str, float] = field(default_factory=dict)

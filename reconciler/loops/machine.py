@@ -6,6 +6,8 @@ Monitors request actions through `AgentState.act_on_machine`, and the local loop
 groups. Self-fencing does not use this module, because it must not be limited or delayed.
 """
 
+from contextlib import suppress
+
 from reconciler.decide.actions import ActOnMachine, ForgetMachineActions
 from reconciler.decide.device_identity import Known
 from reconciler.decide.fencing.identities import known
@@ -24,7 +26,7 @@ from reconciler.loops.fence import required_guid
 from reconciler.loops.state import AgentState
 from reconciler.ports.machine import ResetRefused
 from reconciler.ports.power import FenceError, Power
-from reconciler.ports.store import Delete, Put, StoreError, Transaction
+from reconciler.ports.store import Put, StoreError, Transaction, Unchanged
 
 LEAVE_S = 20.0
 """The timeout for evacuating groups. After it the action is taken, whatever still runs."""
@@ -36,7 +38,7 @@ MAJORITY_WAIT_S = 5.0
 """How long an action waits for the other servers' majority, so that a stall does not cancel it."""
 
 ANNOUNCE_S = 5.0
-"""How long the store may take to accept an announcement or its withdrawal, as in an election."""
+"""How long the store may take to accept an announcement, as in an election."""
 
 _POLL_S = 0.1
 _RETRY_S = 2.0
@@ -48,7 +50,7 @@ class MachineActions:
 
     def __init__(self, state: AgentState, power: Power) -> None:
         self._state, self._power = state, power
-        self._busy = False
+        self._busy = self._is_going = False
         self._reported: set[tuple[str, str]] = set()
         state.act_on_machine = self.take
 
@@ -80,16 +82,20 @@ class MachineActions:
             if not self._remember((*state.machine_actions, past)[-_REMEMBERED:]):
                 return  # an action that is not counted could be repeated forever
             state.events.emit("machine_action_taken", action=action, reason=reason)
-            if not await self._depart(MachineAction(action), reason):
-                await self._withdraw()
+            await self._depart(MachineAction(action), reason)
         finally:
-            self._busy = False
+            # Unless the server is going down, the local loop now deletes its announcement.
+            self._busy, state.departing = False, self._is_going
+            state.wake()
 
-    async def _depart(self, action: MachineAction, reason: str) -> bool:
-        """Take the action in turn with other servers; return whether this server is going down."""
+    async def _depart(self, action: MachineAction, reason: str) -> None:
+        """Take the action, unless the servers that stay need this one."""
         state = self._state
         before, leave_until = state.snapshot(), state.clock.now() + LEAVE_S
-        await self._announce()
+        if not await self._announce():
+            why = "cannot announce the final action in the store"
+            state.events.emit("machine_action_suppressed", action=action.value, reason=why)
+            return
         if action in IN_ORDER:
             await self._evacuate(reason, leave_until)
         await state.clock.sleep(EVENTS_LEAVE_S)
@@ -98,39 +104,32 @@ class MachineActions:
             # A shutdown that was already under way has the same drain, and keeps it.
             if action in IN_ORDER and not (before and is_leaving(before, state.me)):
                 await self._stay(why)
-            return False
-        return await self._end(action, reason)
+            return
+        was_going, self._is_going = self._is_going, True
+        self._is_going = await self._end(action, reason) or was_going
 
-    async def _announce(self) -> None:
-        """Store that this server is about to go, and wait until that record has come back.
+    async def _announce(self) -> bool:
+        """Store that this server is about to go; return whether that record has come back in time.
 
-        Records arrive in order, so every earlier announcement is known by then. A server that
-        cannot reach the store goes by what it knows.
+        Records arrive in order, so every earlier announcement is known by then.
         """
         state, is_written = self._state, False
+        state.departing = True
+        key, nonce = state.keys.departure(state.me), state.nonce()
         end = state.clock.now() + ANNOUNCE_S
-        while (own := state.own_session) is not None and state.clock.now() < end:
+        while state.clock.now() < end and (own := state.own_session) and (now := state.snapshot()):
+            stored = now.departures.get(state.me)
+            if stored is not None and stored.record.nonce == nonce:
+                return has_announced(now, state.me)
             if not is_written:
-                record = Departure(server=state.me, incarnation=own.incarnation)
-                put = Put(state.keys.departure(state.me), record.to_bytes(), own.lease)
-                is_written = await self._write(put)
-            if is_written and (now := state.snapshot()) and has_announced(now, state.me):
-                return
+                # With the compare, a retry cannot move this server's turn behind another's.
+                unchanged = Unchanged(key, stored.mod_revision if stored else 0)
+                record = Departure(server=state.me, incarnation=own.incarnation, nonce=nonce)
+                write = Transaction((unchanged,), (Put(key, record.to_bytes(), own.lease),), key)
+                with suppress(StoreError):
+                    is_written = (await state.store.commit(write, timeout_s=1.0)).succeeded
             await state.clock.sleep(_POLL_S)
-
-    async def _withdraw(self) -> None:
-        """Delete the announcement, so that other servers can take their final actions."""
-        state = self._state
-        delete, end = Delete(state.keys.departure(state.me)), state.clock.now() + ANNOUNCE_S
-        while not await self._write(delete) and state.clock.now() < end:
-            await state.clock.sleep(_POLL_S)
-
-    async def _write(self, change: Put | Delete) -> bool:
-        try:
-            await self._state.store.commit(Transaction((), (change,)), timeout_s=1.0)
-        except StoreError:
-            return False
-        return True
+        return False
 
     def _remember(self, actions: tuple[PastAction, ...]) -> bool:
         try:

@@ -148,6 +148,7 @@ class AgentState:
     def _init_hooks(self) -> None:
         """Set default callbacks between the loops. The loops and the agent replace them later."""
         self.act_on_machine: ActOnMachine = _nobody_acts
+        self.departing = False
         self.finds_instance: Callable[[str], Awaitable[bool]] | None = None
         self.look_for_managers: Callable[[bool], Awaitable[None]] = _no_search
         self.check_system_disk: Callable[[], Awaitable[tuple[str, ...]]] | None = None
@@ -371,6 +372,7 @@ class AgentState:
             store_id=self.cache.store_id,
             known_store=self.known_store,
             machine_actions=self.machine_actions,
+            departing=self.departing,
             system_uuid=self.system_uuid,
             suspected_at=self._doubts.suspected_at,
             deaf_at=self._doubts.deaf_at,

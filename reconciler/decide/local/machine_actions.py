@@ -10,8 +10,9 @@ after a failed stop.
 from collections.abc import Container
 from enum import StrEnum
 
-from reconciler.decide.actions import ActOnMachine, Effect, ForgetMachineActions
+from reconciler.decide.actions import ActOnMachine, Effect, ForgetMachineActions, Write
 from reconciler.decide.fencing.drills import drilled_levels
+from reconciler.decide.keys import Keys
 from reconciler.decide.ownership.final_actions import failure_limit, reached_before
 from reconciler.decide.records import CauseCode, OperationKind, OperationPhase, Wanted
 from reconciler.decide.records.maintenance import pause_words
@@ -88,6 +89,14 @@ def has_announced(snapshot: Snapshot, server: str) -> bool:
     if stored is None or session is None:
         return False
     return stored.record.incarnation == session.record.incarnation
+
+
+def own_departure(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
+    """Return the write that deletes the announcement of a final action that was not taken."""
+    stored = snapshot.departures.get(snapshot.me)
+    if stored is None or snapshot.departing:
+        return ()
+    return (Write(keys.departure(snapshot.me), None, stored.mod_revision),)
 
 
 def needed_here(snapshot: Snapshot, leaving: Container[str] = ()) -> str:

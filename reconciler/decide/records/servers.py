@@ -141,11 +141,12 @@ class Challenge(Record):
 class Departure(Record):
     """A server's announcement that it takes a final action on itself (run/departures/<server>).
 
-    It is bound to the lease of the session `incarnation`.
+    It is bound to the lease of the session `incarnation`. `nonce` identifies the action.
     """
 
     server: str
     incarnation: str
+    nonce: str = ""
 
 
 class Answer(Record):

@@ -1,18 +1,21 @@
 """Final actions are counted before they are taken. A machine that does not obey is reset."""
 
+import asyncio
 import random
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from reconciler.decide.actions import ActOnMachine, ForgetMachineActions
+from reconciler.decide.decide import decide
 from reconciler.decide.records import Cordon, Departure, KnownDevice, Operation, Phase
-from reconciler.decide.snapshot import LocalGroup, PastAction, Snapshot
+from reconciler.decide.snapshot import LocalGroup, PastAction, Snapshot, Stored
 from reconciler.loops.machine import MachineActions
 from reconciler.loops.state import AgentState
 from reconciler.ports.machine import ResetRefused
 from reconciler.ports.power import FenceError
-from reconciler.ports.store import CommitResult, Delete, Put, Transaction, Unavailable
+from reconciler.ports.store import CommitResult, Indeterminate, Put, Transaction, Unavailable
 from tests.support.decide.build import KEYS, Scene, boot
 from tests.support.decide.pair_scene import PairScene
 from tests.support.simulator.ports import SimLocalState
@@ -72,19 +75,37 @@ class Store:
 
     def __init__(self) -> None:
         self.written: list[Operation] = []
-        self.departures: list[Put | Delete] = []
+        self.departures: dict[str, Stored[Departure]] = {}
         self.away = False
 
     async def commit(self, transaction: Transaction, timeout_s: float = 1.0) -> CommitResult:
         if self.away:
             raise Unavailable("away")
+        compares = transaction.compares
         for operation in transaction.operations:
             if operation.key == KEYS.departure("n1"):
-                self.departures.append(operation)
+                there = self.departures.get("n1")
+                if any(c.mod_revision != (there.mod_revision if there else 0) for c in compares):
+                    return CommitResult(False, 0)
+                self.announce(Departure.from_bytes(operation.value))
                 continue
             assert isinstance(operation, Put)
             self.written.append(Operation.from_bytes(operation.value))
         return CommitResult(True, len(self.written))
+
+    def announce(self, record: Departure) -> None:
+        revision = 1 + max((one.mod_revision for one in self.departures.values()), default=10_000)
+        self.departures[record.server] = Stored(record, revision, 100.0)
+
+
+class State(AgentState):
+    """Its snapshot is `scene`, with the store's announcements once `lags_until` has passed."""
+
+    lags_until = 0.0
+
+    def snapshot(self) -> Snapshot:
+        seen = self.store.departures if self.clock.now() >= self.lags_until else {}
+        return replace(self.scene(), departures=dict(seen), departing=self.departing)
 
 
 class Power:
@@ -116,7 +137,7 @@ class Agent:
         self.machine, self.events, self.store = Machine(*obeys), Events(), Store()
         self.power, self.clock = Power(), Clock()
         self.disk = {} if disk is None else disk
-        self.state = AgentState(
+        self.state = State(
             me="n1",
             keys=KEYS,
             clock=self.clock,
@@ -128,7 +149,7 @@ class Agent:
             rng=random.Random(1),
         )
         self.state.specs = Scene("n1").server("n1").snapshot().specs
-        self.state.snapshot = Scene().snapshot  # type: ignore[method-assign]
+        self.state.scene, self.state.own_session = Scene().snapshot, Scene().snapshot().own_session
         self.hand = MachineActions(self.state, self.power)  # type: ignore[arg-type]
 
 
@@ -160,7 +181,13 @@ async def test_groups_may_leave_first_and_the_store_is_told(action: str, word: s
 @pytest.mark.parametrize("away", [False, True])
 async def test_groups_that_do_not_leave_hold_it_up_for_a_bounded_time(away: bool) -> None:
     agent = Agent("power-off")
-    agent.store.away = away
+    commit = agent.store.commit
+
+    async def once(transaction: Transaction, **_: float) -> CommitResult:
+        result, agent.store.away = await commit(transaction), away
+        return result
+
+    agent.store.commit = once
     agent.state.local_groups["web"] = LocalGroup("web", 1, Phase.ONLINE)
     await agent.hand.take("shutdown", "it broke")
     assert agent.machine.told == ["power-off"]
@@ -205,7 +232,7 @@ async def test_a_power_cycle_spares_the_server_that_the_device_really_belongs_to
     identity = scene.tables["identities"]["n1"].record
     scene.put("identities", "n1", identity.model_copy(update={"devices": (device,)}))
     agent.state.specs, agent.power.reads_guid = scene.snapshot().specs, reads_guid
-    monkeypatch.setattr(agent.state, "snapshot", scene.snapshot)
+    monkeypatch.setattr(agent.state, "scene", scene.snapshot)
     await agent.hand.take("power-cycle", "it broke")
     assert (agent.power.cycles, agent.power.guid) == used
     assert agent.machine.told == ["reset"]
@@ -243,7 +270,7 @@ async def test_a_server_of_a_pair_waits_for_the_spare_for_a_bounded_time(
     def snapshot() -> Snapshot:
         return (before if agent.clock.time < awake_at else after).snapshot()
 
-    monkeypatch.setattr(agent.state, "snapshot", snapshot)
+    monkeypatch.setattr(agent.state, "scene", snapshot)
     await agent.hand.take("reboot", "it broke")
     assert agent.machine.told == ["reset"]
     assert waits_s <= agent.clock.now() - 100.0 < waits_s + 1
@@ -258,9 +285,7 @@ async def test_a_server_stays_if_another_one_is_lost_during_its_evacuation(
 ) -> None:
     agent = Agent("power-off")
     whole, lost = Scene(), Scene().no_session("n2").silence("n2")
-    agent.state.snapshot = lambda: (
-        lost.snapshot() if agent.clock.time < back_at else whole.snapshot()
-    )
+    agent.state.scene = lambda: lost.snapshot() if agent.clock.time < back_at else whole.snapshot()
     await agent.hand.take("shutdown", "it broke")
     assert agent.machine.told == told
     assert [one.kind for one in agent.store.written] == asked
@@ -268,14 +293,14 @@ async def test_a_server_stays_if_another_one_is_lost_during_its_evacuation(
 
 async def test_a_shutdown_that_was_under_way_keeps_its_drain() -> None:
     agent, scene = Agent("power-off"), Scene().no_session("n2").silence("n2")
-    agent.state.snapshot = scene.cordon("n1", boot_id=boot("n1")).snapshot
+    agent.state.scene = scene.cordon("n1", boot_id=boot("n1")).snapshot
     await agent.hand.take("shutdown", "it broke")
     assert [one.kind for one in agent.store.written] == ["drain"]
 
 
 async def test_the_end_of_that_drain_outlasts_an_election() -> None:
     agent, lost = Agent("power-off"), Scene().no_session("n2").silence("n2")
-    agent.state.snapshot, commit = lost.snapshot, agent.store.commit
+    agent.state.scene, commit = lost.snapshot, agent.store.commit
 
     async def after_the_election(transaction: Transaction, **_: float) -> CommitResult:
         agent.store.away = 101.0 < agent.clock.time < 110.0
@@ -293,52 +318,74 @@ async def test_of_two_servers_that_leave_at_once_only_the_first_goes(
     agent, scene = Agent("reset"), Scene()
     for name in order:
         scene.put("cordons", name, Cordon(server=name, boot_id=boot(name)))
-    agent.state.snapshot = scene.snapshot
+    agent.state.scene = scene.snapshot
     await agent.hand.take("reboot", "it broke")
     assert agent.machine.told == told
 
 
-def announce(scene: Scene, server: str, incarnation: str = "") -> None:
-    own = incarnation or scene.tables["sessions"][server].record.incarnation
-    scene.put("departures", server, Departure(server=server, incarnation=own))
+def of_n2() -> Departure:
+    return Departure(server="n2", incarnation=Scene().snapshot().sessions["n2"].record.incarnation)
 
 
-def in_session(*obeys: str) -> tuple[Agent, Scene]:
-    agent, scene = Agent(*obeys), Scene()
-    agent.state.snapshot, agent.state.own_session = scene.snapshot, scene.snapshot().own_session
-    return agent, scene
+def withdraws(agent: Agent) -> bool:
+    writes = decide(agent.state.snapshot()).own_writes
+    return (KEYS.departure("n1"), None) in [(write.key, write.record) for write in writes]
 
 
 @pytest.mark.parametrize("action", ["crash", "power-off", "reboot"])
-@pytest.mark.parametrize(("order", "goes"), [(("n1", "n2"), True), (("n2", "n1"), False)])
-async def test_of_two_servers_that_announce_an_action_only_the_first_goes(action, order, goes):
+async def test_a_server_stays_if_another_has_announced_an_action_first(action: str) -> None:
     """Both records arrive late here, so the decision must wait for them."""
-    agent, scene = in_session("crash", "power-off", "reset")
-
-    def snapshot() -> Snapshot:
-        if agent.clock.time > 102.0 and not scene.tables["departures"]:
-            for name in order:
-                announce(scene, name)
-        return scene.snapshot()
-
-    agent.state.snapshot = snapshot
+    agent = Agent("crash", "power-off", "reset")
+    agent.state.lags_until = 102.0
+    agent.store.announce(of_n2())
     await agent.hand.take(action, "it broke")
-    assert bool(agent.machine.told) is goes
-    put, *later = agent.store.departures
-    assert put.lease == agent.state.own_session.lease
-    assert later == ([] if goes else [Delete(put.key)])
+    assert (agent.machine.told, withdraws(agent)) == ([], True)
+
+
+async def test_a_repeated_announcement_keeps_its_turn() -> None:
+    agent = Agent("crash")
+    agent.state.lags_until, commit = 102.0, agent.store.commit
+
+    async def unanswered(transaction: Transaction, **_: float) -> CommitResult:
+        agent.store.commit = commit
+        await commit(transaction)
+        agent.store.announce(of_n2())
+        raise Indeterminate("no answer")
+
+    agent.store.commit = unanswered
+    await agent.hand.take("crash", "it broke")
+    assert (agent.machine.told, withdraws(agent)) == (["crash"], False)
+
+
+async def test_an_action_that_cannot_be_announced_is_not_taken() -> None:
+    agent = Agent("crash")
+    agent.store.away = True
+    await agent.hand.take("crash", "it broke")
+    assert (agent.machine.told, agent.events.names[-1]) == ([], "machine_action_suppressed")
 
 
 async def test_the_announcement_of_an_earlier_session_holds_nobody_up() -> None:
-    agent, scene = in_session("crash")
-    announce(scene, "n2", "earlier")
-    announce(scene, "n1")
+    agent = Agent("crash")
+    agent.store.announce(Departure(server="n2", incarnation="earlier"))
+    agent.store.announce(Departure(server="n1", incarnation="earlier"))
     await agent.hand.take("crash", "it broke")
     assert agent.machine.told == ["crash"]
 
 
 async def test_a_server_that_cannot_be_reset_withdraws_its_announcement() -> None:
-    agent, scene = in_session()
-    announce(scene, "n1")
+    agent = Agent()
     await agent.hand.take("crash", "it broke")
-    assert [type(one) for one in agent.store.departures] == [Put, Delete]
+    assert withdraws(agent)
+
+
+async def test_so_does_one_whose_monitor_is_replaced_during_the_evacuation() -> None:
+    agent = Agent("reset")
+
+    async def sleep(seconds: float) -> None:
+        assert not withdraws(agent)
+        raise asyncio.CancelledError
+
+    agent.clock.sleep = sleep
+    with pytest.raises(asyncio.CancelledError):
+        await agent.hand.take("reboot", "it broke")
+    assert withdraws(agent)
