@@ -144,7 +144,9 @@ def test_after_each_power_loss_both_volumes_are_of_the_same_moment(
 
     specs.write_text(MORE)
     clusterctl("apply", "-f", str(specs))
-    eventually(lambda: "/srv/more" in mounts(lab, other), "the new volume is mounted", WAIT_S)
+    # The disk restarts, and mounts the new volume before the nested one.
+    wanted = {*devices, "/srv/more"}
+    eventually(lambda: set(mounts(lab, other)) == wanted, "all volumes are mounted", WAIT_S)
     assert stored(lab, other) == (first, second)
     lab.output(other, "sh", "-c", "echo new > /srv/more/file && sync")
     is_in("in-sync")
