@@ -131,7 +131,7 @@ def test_who_is_not_encrypted_by_this_cluster_is_not_connected(tmp_path: Path, o
         b.start()
         a.promote()
         end = time.monotonic() + DEADLINE_S
-        while "encrypted" not in a.status()["problem"]:
+        while "TLS handshake failed" not in a.status()["problem"]:
             assert time.monotonic() < end, a.status()["problem"]
             time.sleep(0.02)
         assert a.status()["stage"] == "alone"
