@@ -47,6 +47,9 @@ class SimHandle:
     def cancelled(self) -> bool:
         return self.is_off
 
+    def get_context(self) -> Context:
+        return self.context
+
 
 class SimLoop(asyncio.SelectorEventLoop):
     """`now` is virtual seconds; the order of ready callbacks comes from the seed."""
