@@ -146,7 +146,6 @@ class Departure(Record):
 
     server: str
     incarnation: str
-    nonce: str = ""
 
 
 class Answer(Record):
