@@ -437,7 +437,8 @@ def _drain_step(
         cordon = plan_cordon(snapshot, keys, operation)
         return running(keys, stored), [cordon] if cordon else []
     result = drain_result(snapshot, server)
-    if result is None and server not in snapshot.cordons:
+    is_ended = server not in snapshot.cordons and keys.cordon(server) not in snapshot.unreadable
+    if result is None and is_ended:
         result = False, f"the drain of {server} was ended before all groups had left"
     return (finish(snapshot, keys, stored, *result) if result else None), []
 

@@ -1,7 +1,7 @@
 """Drained servers: their groups leave in order, they take no others, and a shutdown is no crash."""
 
 from reconciler.decide.fencing.plan import matters
-from reconciler.decide.records import Cordon, OperationKind, OperationPhase
+from reconciler.decide.records import Cordon, Operation, OperationKind, OperationPhase
 from tests.support.decide.build import KEYS, Scene, boot, granted, result, verdict, written
 
 
@@ -145,3 +145,9 @@ def test_a_drain_that_is_ended_halfway_does_not_stay_open() -> None:
     made = scene().operation(OperationKind.DRAIN, "server/n1", phase=OperationPhase.RUNNING)
     text = "the drain of n1 was ended before all groups had left"
     assert result(made.decide()) == (OperationPhase.FAILED, text)
+
+
+def test_a_drain_whose_record_is_unreadable_is_not_taken_for_ended() -> None:
+    made = scene().operation(OperationKind.DRAIN, "server/n1", phase=OperationPhase.RUNNING)
+    made.unreadable.add(KEYS.cordon("n1"))
+    assert not [write for write in made.decide().writes if isinstance(write.record, Operation)]
