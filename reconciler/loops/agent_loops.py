@@ -134,6 +134,7 @@ class AgentLoops:
                     self._coordination.run(),
                     self._status.run(),
                     self._monitors.run(),
+                    self._machine_actions.run(),
                     self._standby.run(),
                     self._followers.run(),
                     self._readiness.run(),

@@ -6,6 +6,7 @@ Monitors request actions through `AgentState.act_on_machine`, and the local loop
 groups. Self-fencing does not use this module, because it must not be limited or delayed.
 """
 
+import asyncio
 from contextlib import suppress
 
 from reconciler.decide.actions import ActOnMachine, ForgetMachineActions
@@ -18,8 +19,10 @@ from reconciler.decide.local.machine_actions import (
     needed_by_the_rest,
 )
 from reconciler.decide.records import Departure, OperationKind, Phase, Requester
+from reconciler.decide.records.maintenance import pause_words
 from reconciler.decide.servers.drain import is_leaving
 from reconciler.decide.servers.handover import awaits_handover
+from reconciler.decide.servers.pause import pause_on
 from reconciler.decide.snapshot import PastAction
 from reconciler.loops.asking import ask
 from reconciler.loops.fence import required_guid
@@ -50,9 +53,21 @@ class MachineActions:
 
     def __init__(self, state: AgentState, power: Power) -> None:
         self._state, self._power = state, power
-        self._busy = self._is_going = False
+        self._task: asyncio.Task[None] | None = None
+        self._is_going = self._is_withdrawn = False
         self._reported: set[tuple[str, str]] = set()
         state.act_on_machine = self.take
+
+    async def run(self) -> None:
+        """Abandon the action in progress when the agent stops.
+
+        Its drain stays, because a shutdown of the machine may be relying on the same one.
+        """
+        try:
+            await asyncio.Event().wait()
+        finally:
+            if self._task is not None:
+                self._task.cancel()
 
     async def obey(self, effect: ActOnMachine | ForgetMachineActions) -> None:
         """Take the final action that was decided, or report once why it is not allowed."""
@@ -71,25 +86,35 @@ class MachineActions:
     async def take(self, action: str, reason: str, key: str = "") -> None:
         """Take a final action, such as a reboot, on this server.
 
-        Return at once if the action is refused, or if another action is in progress.
+        Return at once if the action is refused, or if another action is in progress. Cancelling
+        this call withdraws the action, unless the machine has already been told to stop.
         """
-        state = self._state
-        if self._busy:
+        if self._task is not None and not self._task.done():
             return
-        self._busy = True
+        self._is_withdrawn = False
+        # A task of its own, so that a withdrawn action still ends its drain.
+        self._task = asyncio.create_task(self._take(MachineAction(action), reason, key))
         try:
-            past = PastAction(action, reason, state.clock.wall(), key)
+            await asyncio.shield(self._task)
+        except asyncio.CancelledError:
+            self._is_withdrawn = True
+            raise
+
+    async def _take(self, action: MachineAction, reason: str, key: str) -> None:
+        state = self._state
+        try:
+            past = PastAction(action.value, reason, state.clock.wall(), key)
             if not self._remember((*state.machine_actions, past)[-_REMEMBERED:]):
                 return  # an action that is not counted could be repeated forever
-            state.events.emit("machine_action_taken", action=action, reason=reason)
-            await self._depart(MachineAction(action), reason)
+            state.events.emit("machine_action_taken", action=action.value, reason=reason)
+            await self._depart(action, reason)
         finally:
-            # Unless the server is going down, the local loop now deletes its announcement.
-            self._busy, state.departing = False, self._is_going
+            # Unless the server is going down, the coordination loop now deletes its announcement.
+            state.departing = self._is_going
             state.wake()
 
     async def _depart(self, action: MachineAction, reason: str) -> None:
-        """Take the action, unless the servers that stay need this one."""
+        """Take the action, unless it is no longer allowed once the groups have left."""
         state = self._state
         before, leave_until = state.snapshot(), state.clock.now() + LEAVE_S
         if not await self._announce():
@@ -99,14 +124,25 @@ class MachineActions:
         if action in IN_ORDER:
             await self._evacuate(reason, leave_until)
         await state.clock.sleep(EVENTS_LEAVE_S)
-        if why := await self._lasting_need():
+        if why := await self._lasting_need() or self._objection(action):
             state.events.emit("machine_action_suppressed", action=action.value, reason=why)
-            # A shutdown that was already under way has the same drain, and keeps it.
-            if action in IN_ORDER and not (before and is_leaving(before, state.me)):
-                await self._stay(why)
+        elif await self._end(action, reason):
+            self._is_going = True
             return
-        was_going, self._is_going = self._is_going, True
-        self._is_going = await self._end(action, reason) or was_going
+        # A shutdown that was already under way has the same drain, and keeps it.
+        if action in IN_ORDER and not (before and is_leaving(before, state.me)):
+            await self._stay(why or "the server could not be reset")
+
+    def _objection(self, action: MachineAction) -> str:
+        """Explain what else has come to forbid the action since it was decided; "" if nothing."""
+        snapshot = self._state.snapshot()
+        if self._is_withdrawn:
+            return "the monitor that requested it was changed or deleted"
+        if snapshot and (pause := pause_on(snapshot, snapshot.me)):
+            return pause_words(pause)
+        if action is MachineAction.STOP_AGENT and self._runs_something():
+            return "groups are still running on this server"
+        return ""
 
     async def _announce(self) -> bool:
         """Store that this server is about to go; return whether that record has come back in time.
@@ -117,11 +153,12 @@ class MachineActions:
         state.departing = True
         key, nonce = state.keys.departure(state.me), state.nonce()
         end = state.clock.now() + ANNOUNCE_S
-        while state.clock.now() < end and (own := state.own_session) and (now := state.snapshot()):
-            stored = now.departures.get(state.me)
-            if stored is not None and stored.record.nonce == nonce:
+        while state.clock.now() < end:
+            own, now = state.own_session, state.snapshot()
+            stored = now.departures.get(state.me) if now else None
+            if now and stored is not None and stored.record.nonce == nonce:
                 return has_announced(now, state.me)
-            if not is_written:
+            if own and now and not is_written:
                 # With the compare, a retry cannot move this server's turn behind another's.
                 unchanged = Unchanged(key, stored.mod_revision if stored else 0)
                 record = Departure(server=state.me, incarnation=own.incarnation, nonce=nonce)
@@ -188,10 +225,6 @@ class MachineActions:
         """
         state, machine = self._state, self._state.machine
         if action is MachineAction.STOP_AGENT:
-            if self._runs_something():
-                why = "groups are still running on this server"
-                state.events.emit("machine_action_suppressed", action=action, reason=why)
-                return False
             state.ended.set()
             return True
         try:

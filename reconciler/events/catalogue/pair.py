@@ -35,7 +35,7 @@ EVENTS: tuple[EventType, ...] = (
     error(
         "pair_blocked",
         "server reason next_command",
-        "The store has no quorum, and this server cannot restore it by itself. Running groups "
+        "This server has no working store, and cannot restore it by itself. Running groups "
         "continue, but none fails over.",
         "Run `clusterctl status` on this server.",
     ),

@@ -10,13 +10,14 @@ import pytest
 from reconciler.decide.actions import ActOnMachine, ForgetMachineActions
 from reconciler.decide.decide import decide
 from reconciler.decide.records import Cordon, Departure, KnownDevice, Operation, Phase
+from reconciler.decide.records.maintenance import Pause
 from reconciler.decide.snapshot import LocalGroup, PastAction, Snapshot, Stored
 from reconciler.loops.machine import MachineActions
 from reconciler.loops.state import AgentState
 from reconciler.ports.machine import ResetRefused
 from reconciler.ports.power import FenceError
 from reconciler.ports.store import CommitResult, Indeterminate, Put, Transaction, Unavailable
-from tests.support.decide.build import KEYS, Scene, boot
+from tests.support.decide.build import KEYS, WALL, Scene, boot
 from tests.support.decide.pair_scene import PairScene
 from tests.support.simulator.ports import SimLocalState
 
@@ -378,14 +379,87 @@ async def test_a_server_that_cannot_be_reset_withdraws_its_announcement() -> Non
     assert withdraws(agent)
 
 
-async def test_so_does_one_whose_monitor_is_replaced_during_the_evacuation() -> None:
-    agent = Agent("reset")
-
-    async def sleep(seconds: float) -> None:
-        assert not withdraws(agent)
-        raise asyncio.CancelledError
-
-    agent.clock.sleep = sleep
-    with pytest.raises(asyncio.CancelledError):
-        await agent.hand.take("reboot", "it broke")
+async def test_so_does_one_whose_reset_fails_unexpectedly() -> None:
+    agent = Agent()
+    agent.machine.crash = None
+    with pytest.raises(TypeError):
+        await agent.hand.take("crash", "it broke")
     assert withdraws(agent)
+
+
+@pytest.mark.parametrize("action", ["reboot", "stop-agent"])
+async def test_a_server_that_fails_to_go_takes_groups_again(action: str) -> None:
+    agent = Agent()
+    agent.state.local_groups["web"] = LocalGroup("web", 1, Phase.ONLINE)
+    await agent.hand.take(action, "it broke")
+    assert [one.kind for one in agent.store.written] == ["drain", "undrain"]
+
+
+async def test_maintenance_mode_that_begins_during_the_evacuation_keeps_the_server() -> None:
+    agent, paused = Agent("reset"), Scene()
+    paused.put("pauses", "cluster", Pause(target="cluster", for_s=600, until_wall=WALL + 600))
+    agent.state.scene = lambda: (paused if agent.store.written else Scene()).snapshot()
+    await agent.hand.take("reboot", "it broke")
+    assert agent.machine.told == []
+    assert [one.kind for one in agent.store.written] == ["drain", "undrain"]
+
+
+async def test_an_announcement_waits_for_a_new_session() -> None:
+    agent = Agent("crash")
+    session, agent.state.own_session, sleep = agent.state.own_session, None, agent.clock.sleep
+
+    async def until_renewed(seconds: float) -> None:
+        agent.state.own_session = session
+        await sleep(seconds)
+
+    agent.clock.sleep = until_renewed
+    await agent.hand.take("crash", "it broke")
+    assert agent.machine.told == ["crash"]
+
+
+async def cancel_reboot(agent: Agent, when, agent_stops: bool = False) -> None:
+    """Cancel the monitor that requested a reboot as soon as `when` holds."""
+    sleep, before = agent.clock.sleep, asyncio.all_tasks()
+
+    async def yielding(seconds: float) -> None:
+        await sleep(seconds)
+        await asyncio.sleep(0)
+
+    agent.clock.sleep = yielding
+    agent.state.local_groups["web"] = LocalGroup("web", 1, Phase.ONLINE)
+    loop = asyncio.create_task(agent.hand.run())
+    monitor = asyncio.create_task(agent.hand.take("reboot", "it broke"))
+    while not when():
+        await asyncio.sleep(0)
+    monitor.cancel()
+    if agent_stops:
+        loop.cancel()
+    await asyncio.wait(asyncio.all_tasks() - before - {loop})
+    loop.cancel()
+
+
+@pytest.mark.parametrize(
+    ("agent_stops", "asked"), [(False, ["drain", "undrain"]), (True, ["drain"])]
+)
+async def test_a_monitor_that_ends_during_the_evacuation_withdraws_its_action(
+    agent_stops: bool, asked: list[str]
+) -> None:
+    agent = Agent("reset")
+    await cancel_reboot(agent, lambda: agent.store.written, agent_stops)
+    assert (agent.machine.told, withdraws(agent)) == ([], True)
+    assert [one.kind for one in agent.store.written] == asked
+
+
+@pytest.mark.parametrize("obeys", [True, False])
+async def test_a_monitor_that_ends_during_the_reset_does_not_interrupt_it(obeys: bool) -> None:
+    agent = Agent(*["reset"] * obeys)
+    reset = agent.machine.reset
+
+    async def slowly(reason: str) -> None:
+        for _ in range(10):
+            await asyncio.sleep(0)
+        await reset(reason)
+
+    agent.machine.reset = slowly
+    await cancel_reboot(agent, lambda: "machine_reset" in agent.events.names)
+    assert (agent.machine.told, withdraws(agent)) == (["reset"], not obeys)
