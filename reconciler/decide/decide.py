@@ -48,6 +48,7 @@ from reconciler.decide.ownership.case import (
     GroupCase,
     GroupPlan,
     new_failures,
+    reported_phase,
     unreadable_case,
     with_late_reset,
 )
@@ -454,26 +455,27 @@ def _writes_of(snapshot: Snapshot, keys: Keys, plan: GroupPlan, case: GroupCase)
     stored_verdict = snapshot.verdicts.get(case.name)
     if plan.keep_verdict and stored_verdict is not None:
         verdict = stored_verdict.record.model_copy(update={"failures": case.failures})
-    write = _verdict_write(keys, case.name, verdict, stored_verdict)
+    write = _verdict_write(case, verdict, stored_verdict)
     return [*writes, write] if write else writes
 
 
 def _verdict_write(
-    keys: Keys, name: str, verdict: Verdict | None, stored: Stored[Verdict] | None
+    case: GroupCase, verdict: Verdict | None, stored: Stored[Verdict] | None
 ) -> Write | None:
+    keys, name = case.keys, case.name
     cut_off = cut_off_event(name, stored.record if stored else None, verdict)
     if verdict is None:
         return Write(keys.verdict(name), None, stored.mod_revision, cut_off) if stored else None
     verdict = verdict.model_copy(update={"nonce": ""})
     if stored is not None and stored.record.model_copy(update={"nonce": ""}) == verdict:
         return None
-    changed = stored is None or (stored.record.phase, stored.record.reasons) != (
-        verdict.phase,
-        verdict.reasons,
+    phase = reported_phase(case, verdict)
+    changed = (
+        stored is None
+        or stored.record.phase not in (verdict.phase, phase)
+        or stored.record.reasons != verdict.reasons
     )
-    reason = Reason.of(
-        "group_judged", group=name, phase=verdict.phase.value, reasons=list(verdict.reasons)
-    )
+    reason = Reason.of("group_judged", group=name, phase=phase.value, reasons=list(verdict.reasons))
     expected = stored.mod_revision if stored else 0
     event = cut_off or _loss_warning(verdict, stored) or (reason if changed else None)
     return Write(keys.verdict(name), verdict, expected, event)

@@ -159,6 +159,19 @@ def _lost_an_election(snapshot: Snapshot, record: Ownership) -> bool:
     return not status.proven and own is not None and best > max(own, 0.0)
 
 
+def reported_phase(case: GroupCase, verdict: Verdict) -> Phase:
+    """Return the phase that an event names for the verdict.
+
+    A verdict says ONLINE whenever an owner is left to run the group, even before it has started.
+    """
+    record = case.record
+    if verdict.phase is not Phase.ONLINE or record is None or record.owner is None:
+        return verdict.phase
+    status = case.snapshot.group_status.get((record.owner, case.name))
+    is_starting = _was_starting(status, record.epoch, restarted=False)
+    return Phase.STARTING if is_starting else Phase.ONLINE
+
+
 def _was_starting(status: GroupStatus | None, epoch: int, *, restarted: bool) -> bool | None:
     """Return whether the group was still starting when its owner was lost; None if unknown."""
     if status is None or status.epoch != epoch:

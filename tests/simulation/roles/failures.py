@@ -39,8 +39,19 @@ STOPPING = replace(ROLES, stop=("a",))
 
 async def server_of_the_primary_dies(cluster: SimCluster) -> None:
     await begin(cluster)
+    cluster.world.paths.lead_with("n3")  # the bound leaves no time for an election in the store
     cluster.set_power("n1", False)
     await reach(cluster, "-PR", "n2", within_s=3.0)
+    await reach(cluster, "RPR", "n2")
+
+
+async def server_of_the_primary_dies_with_the_store_leader(cluster: SimCluster) -> None:
+    start = await begin(cluster)
+    cluster.world.paths.lead_with("n1")
+    cluster.set_power("n1", False)
+    await until_action(cluster, "n2", "pre-promote")
+    early = lines_since(cluster, start, "group_judged group=a phase=online")
+    expect(not early, f"no event calls the group online before its promotion: {early}")
     await reach(cluster, "RPR", "n2")
 
 
@@ -461,6 +472,7 @@ async def store_is_restored(cluster: SimCluster) -> None:
 STORIES = (
     (store_is_restored, ROLES),
     (server_of_the_primary_dies, ROLES),
+    (server_of_the_primary_dies_with_the_store_leader, ROLES),
     (replicas_are_told_of_a_lost_primary, ROLES),
     (replica_dies_between_two_notifications, ROLES),
     (server_of_the_primary_dies_with_its_bmc, ROLES),

@@ -13,6 +13,7 @@ QUICK = (
     operations.resource_is_deleted,
     operations.restart_halts,
     failures.server_of_the_primary_dies,
+    failures.server_of_the_primary_dies_with_the_store_leader,
     failures.replicas_are_told_of_a_lost_primary,
     failures.primary_is_isolated,
     failures.promote_completes_late,
