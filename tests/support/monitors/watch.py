@@ -49,7 +49,8 @@ class _Probes(LinuxProbes):
     """Saves the start of a process for the probes that neither fork nor need a worker."""
 
     async def run(self, name: str, settings: Mapping[str, Any], timeout_s: float) -> Sample:
-        if name in ("client", "link", "middleware", "userspace"):
+        # process-exit limits its descriptor numbers, and earlier tests may have used them up here.
+        if name in ("client", "link", "middleware", "process-exit", "userspace"):
             return await super().run(name, settings, timeout_s)
         said: Any = await service.run(name, json.loads(json.dumps(settings)), timeout_s)
         return Sample(
