@@ -398,7 +398,7 @@ async def test_a_server_that_fails_to_go_takes_groups_again(action: str) -> None
 async def test_maintenance_mode_that_begins_during_the_evacuation_keeps_the_server() -> None:
     agent, paused = Agent("reset"), Scene()
     paused.put("pauses", "cluster", Pause(target="cluster", for_s=600, until_wall=WALL + 600))
-    agent.state.scene = lambda: (paused if agent.store.written else Scene()).snapshot()
+    agent.state.scene = lambda: paused.snapshot() if agent.store.written else Scene().snapshot()
     await agent.hand.take("reboot", "it broke")
     assert agent.machine.told == []
     assert [one.kind for one in agent.store.written] == ["drain", "undrain"]
@@ -418,23 +418,24 @@ async def test_an_announcement_waits_for_a_new_session() -> None:
 
 
 async def cancel_reboot(agent: Agent, when, agent_stops: bool = False) -> None:
-    """Cancel the monitor that requested a reboot as soon as `when` holds."""
+    """Cancel the monitor that requested a reboot at the first sleep at which `when` holds."""
     sleep, before = agent.clock.sleep, asyncio.all_tasks()
 
     async def yielding(seconds: float) -> None:
-        await sleep(seconds)
+        if when():
+            monitor.cancel()
+            if agent_stops:
+                loop.cancel()
         await asyncio.sleep(0)
+        await sleep(seconds)
 
     agent.clock.sleep = yielding
     agent.state.local_groups["web"] = LocalGroup("web", 1, Phase.ONLINE)
     loop = asyncio.create_task(agent.hand.run())
     monitor = asyncio.create_task(agent.hand.take("reboot", "it broke"))
-    while not when():
-        await asyncio.sleep(0)
-    monitor.cancel()
-    if agent_stops:
-        loop.cancel()
-    await asyncio.wait(asyncio.all_tasks() - before - {loop})
+    while running := asyncio.all_tasks() - before - {loop}:
+        await asyncio.wait(running)
+    assert monitor.cancelled()
     loop.cancel()
 
 
@@ -457,7 +458,7 @@ async def test_a_monitor_that_ends_during_the_reset_does_not_interrupt_it(obeys:
 
     async def slowly(reason: str) -> None:
         for _ in range(10):
-            await asyncio.sleep(0)
+            await agent.clock.sleep(0.1)
         await reset(reason)
 
     agent.machine.reset = slowly
