@@ -135,6 +135,13 @@ class Wire:
         self.confirmed = (float("-inf"), 0)
         self._kv: Any = rpc.KVStub(self._channel)
         self._lease: Any = rpc.LeaseStub(self._channel)
+        # etcd declares a stream, but a stream of one request and one answer is a unary call on the
+        # wire. grpcio leaks memory for each stream that fails or is cancelled.
+        self._keep_alive: Any = self._channel.unary_unary(
+            "/etcdserverpb.Lease/LeaseKeepAlive",
+            request_serializer=rpc.LeaseKeepAliveRequest.SerializeToString,
+            response_deserializer=rpc.LeaseKeepAliveResponse.FromString,
+        )
         self._watch: Any = rpc.WatchStub(self._channel)
         self._cluster: Any = rpc.ClusterStub(self._channel)
         self._maintenance: Any = rpc.MaintenanceStub(self._channel)
@@ -216,16 +223,9 @@ class Wire:
 
     async def keep_alive(self, lease: int, timeout_s: float) -> LeaseAnswer:
         """Renew a lease once. If it is gone, this fails with `LEASE_LOST`."""
-        call = self._lease.LeaseKeepAlive(timeout=timeout_s, metadata=_NEEDS_LEADER)
-        try:
-            await call.write(rpc.LeaseKeepAliveRequest(ID=lease))
-            answer = await call.read()
-            if answer is grpc.aio.EOF:
-                raise AttemptFailed(Kind.UNKNOWN, "the keep-alive stream ended")
-        except _CALL_ERRORS as error:
-            raise await _failure_of(call, error) from None
-        finally:
-            call.cancel()
+        answer = await _unary(self._keep_alive, rpc.LeaseKeepAliveRequest(ID=lease), timeout_s)
+        if answer is None:
+            raise AttemptFailed(Kind.UNKNOWN, "the keep-alive stream ended")
         if answer.TTL <= 0:
             raise AttemptFailed(Kind.LEASE_LOST, f"lease {lease:x} does not exist any more")
         return LeaseAnswer(_header(answer), lease, float(answer.TTL))
@@ -363,10 +363,33 @@ async def _unary(
     method: Any, request: Any, timeout_s: float, metadata: tuple[Any, ...] = _NEEDS_LEADER
 ) -> Any:
     call = method(request, timeout=timeout_s, metadata=metadata)
+    answer = asyncio.ensure_future(call)
     try:
-        return await call
+        await asyncio.wait({answer})  # unlike `await call`, this passes no cancellation on
+        return answer.result()
     except _CALL_ERRORS as error:
         raise await _failure_of(call, error) from None
+    finally:
+        answer.add_done_callback(_see)
+        _abort(call)
+
+
+def _abort(call: Any) -> None:
+    """Cancel a unary call unless it is over, so that a request that still waits is never sent.
+
+    grpcio frees a request only when its own task receives the result. The public `cancel` cancels
+    that task too, and so leaks the request and 1 KiB more. `_cancel` is the half that ends the RPC.
+    """
+    if hasattr(call, "_cancel"):
+        call._cancel("the answer is no longer needed")  # noqa: SLF001
+    else:
+        call.cancel()
+
+
+def _see(answer: "asyncio.Future[Any]") -> None:
+    """Retrieve the exception of an abandoned call, so that it is not logged."""
+    if not answer.cancelled():
+        answer.exception()
 
 
 async def _refusal_is_an_answer(call: Awaitable[Any]) -> Header | None:

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
+from contextlib import suppress
 from itertools import count
 from urllib.parse import urlsplit
 
@@ -10,6 +11,7 @@ from aetcd import rpc
 
 from reconciler.adapters.etcd import EtcdStore, StoreTiming, WatchTiming
 from reconciler.adapters.etcd.failure import AttemptFailed, Kind
+from reconciler.adapters.etcd.wire import Wire
 from reconciler.ports.store import (
     Delete,
     Indeterminate,
@@ -336,3 +338,26 @@ async def test_closing_ends_a_watch_and_leaves_no_task(cluster: EtcdCluster) -> 
     await store.close()
     with pytest.raises(StopAsyncIteration):
         await watched.until(lambda w: False)
+
+
+async def test_a_cancelled_write_is_not_sent_when_the_connection_comes_up(
+    cluster: EtcdCluster,
+) -> None:
+    """It could create a key again that was created through another member, and deleted since."""
+    key, later = fresh(), Transaction((), (Put(fresh(), b""),))
+    async with Gate(urlsplit(cluster.endpoints[0]).port or 0) as gate, asyncio.timeout(60):
+        gate.stall()
+        wire = Wire(urlsplit(gate.url).netloc, cluster.admin.read())
+        write = asyncio.create_task(wire.transact(Transaction((), (Put(key, b""),)), 60))
+        for _ in range(4):  # until gRPC has the request
+            await asyncio.sleep(0)
+        write.cancel()
+        await asyncio.gather(write, return_exceptions=True)
+        await gate.open()
+        while True:
+            with suppress(AttemptFailed):  # the stalled handshake may have timed out
+                await wire.transact(later, 60)
+                found = await wire.page(key.encode(), None, 60)
+                break
+        await wire.close(0)
+    assert not found.items

@@ -1,0 +1,119 @@
+"""A request that is cancelled or refused keeps no memory."""
+
+import asyncio
+import ctypes
+import gc
+import socket
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from contextlib import asynccontextmanager, suppress
+from typing import Any
+from urllib.parse import urlsplit
+
+import pytest
+
+from reconciler.adapters.etcd.failure import AttemptFailed, Kind
+from reconciler.adapters.etcd.wire import Wire
+from reconciler.ports.store import Put, Transaction
+from tests.reconciler.store.other_rules import Call, OtherRules, Stream
+from tests.support.lab.etcd_cluster import OWN_RELEASE, EtcdCluster, Release
+
+DEADLINE_S = 60.0
+REQUESTS = 300
+NOISE_BYTES = 100
+"""For each request. The smallest leak was twice as much."""
+
+
+class Heap(ctypes.Structure):
+    """glibc's `struct mallinfo2`. The leak is in C, where `tracemalloc` does not see it."""
+
+    _fields_ = (
+        ("before", ctypes.c_size_t * 4),
+        ("mapped", ctypes.c_size_t),
+        ("between", ctypes.c_size_t * 2),
+        ("used", ctypes.c_size_t),
+        ("after", ctypes.c_size_t * 2),
+    )
+
+
+def allocated() -> int:
+    mallinfo = ctypes.CDLL(None).mallinfo2
+    mallinfo.restype = Heap
+    gc.collect()
+    heap = mallinfo()
+    return int(heap.used + heap.mapped)
+
+
+async def kept_by_each(request: Callable[[], Awaitable[None]]) -> float:
+    """The least growth of several rounds: caches fill once, whereas a leak shows in each."""
+    others, sizes = asyncio.all_tasks(), []
+    for _ in range(5):
+        for _ in range(REQUESTS):
+            await request()
+        if left := asyncio.all_tasks() - others:
+            _, stuck = await asyncio.wait(left, timeout=DEADLINE_S)
+            assert not stuck
+        sizes.append(allocated())
+    return min(sizes[n + 1] - sizes[n] for n in range(4)) / REQUESTS
+
+
+async def abandon(request: Coroutine[Any, Any, object]) -> None:
+    """Cancel a request once gRPC has it, which takes turns of the loop and not time."""
+    task = asyncio.create_task(request)
+    for _ in range(4):
+        await asyncio.sleep(0)
+    task.cancel()
+    with suppress(asyncio.CancelledError, AttemptFailed):
+        await task
+
+
+@asynccontextmanager
+async def absent_member(*, refuses: bool) -> AsyncIterator[Wire]:
+    """A port that refuses connections, or takes them and says nothing."""
+    with socket.socket() as port:
+        port.bind(("127.0.0.1", 0))
+        if not refuses:
+            port.listen()
+        wire = Wire(f"127.0.0.1:{port.getsockname()[1]}", None)
+        try:
+            yield wire
+        finally:
+            await wire.close(0)
+
+
+@pytest.fixture
+async def cluster(etcd_clusters: Callable[[Release], EtcdCluster]) -> EtcdCluster:
+    found = etcd_clusters(OWN_RELEASE)
+    await found.ready()
+    return found
+
+
+async def test_a_cancelled_write_keeps_no_memory() -> None:
+    write = Transaction((), (Put("/key", bytes(4096)),))
+    async with absent_member(refuses=False) as wire:
+        assert await kept_by_each(lambda: abandon(wire.transact(write, DEADLINE_S))) < NOISE_BYTES
+
+
+async def test_a_refused_renewal_keeps_no_memory() -> None:
+    async with absent_member(refuses=True) as wire:
+
+        async def renew() -> None:
+            with pytest.raises(AttemptFailed):
+                await wire.keep_alive(1, DEADLINE_S)
+
+        assert await kept_by_each(renew) < NOISE_BYTES
+
+
+@pytest.mark.integration
+async def test_a_renewal_that_ends_without_an_answer_proves_nothing(cluster: EtcdCluster) -> None:
+    async def say_nothing(_call: Call, requests: Stream, _context: Any) -> Stream:
+        async for request in requests:
+            if not request:
+                yield b""
+
+    rules = {"Lease/LeaseKeepAlive": say_nothing}
+    async with OtherRules(cluster.endpoints[0], cluster.admin, rules) as member:
+        wire = Wire(urlsplit(member.url).netloc, None)
+        with pytest.raises(AttemptFailed) as raised:
+            await wire.keep_alive(1, DEADLINE_S)
+        await wire.close(0)
+    assert raised.value.kind is Kind.UNKNOWN
