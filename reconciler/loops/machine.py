@@ -8,6 +8,7 @@ groups. Self-fencing does not use this module, because it must not be limited or
 
 import asyncio
 from contextlib import suppress
+from dataclasses import dataclass
 
 from reconciler.decide.actions import ActOnMachine, ForgetMachineActions
 from reconciler.decide.device_identity import Known
@@ -16,13 +17,14 @@ from reconciler.decide.local.machine_actions import (
     IN_ORDER,
     MachineAction,
     has_announced,
+    is_shutting_down,
     needed_by_the_rest,
+    pause_since,
 )
 from reconciler.decide.records import Departure, OperationKind, Phase, Requester
 from reconciler.decide.records.maintenance import pause_words
-from reconciler.decide.servers.drain import is_leaving
+from reconciler.decide.servers.drain import groups_on
 from reconciler.decide.servers.handover import awaits_handover
-from reconciler.decide.servers.pause import pause_on
 from reconciler.decide.snapshot import PastAction
 from reconciler.loops.asking import ask
 from reconciler.loops.fence import required_guid
@@ -48,13 +50,24 @@ _RETRY_S = 2.0
 _REMEMBERED = 50
 
 
+@dataclass(slots=True)
+class _Attempt:
+    """The action in progress. `groups` ran on this server when it began."""
+
+    groups: tuple[str, ...] = ()
+    monitor: str = ""
+    objection: str = ""
+    has_drained: bool = False
+
+
 class MachineActions:
     """Takes final recovery actions, such as rebooting this server, one at a time."""
 
     def __init__(self, state: AgentState, power: Power) -> None:
         self._state, self._power = state, power
         self._task: asyncio.Task[None] | None = None
-        self._is_going = self._is_withdrawn = False
+        self._attempt = _Attempt()
+        self._is_going = False
         self._reported: set[tuple[str, str]] = set()
         state.act_on_machine = self.take
 
@@ -83,21 +96,25 @@ class MachineActions:
         else:
             await self.take(effect.action, effect.reason, effect.key)
 
-    async def take(self, action: str, reason: str, key: str = "") -> None:
+    async def take(self, action: str, reason: str, key: str = "", monitor: str = "") -> None:
         """Take a final action, such as a reboot, on this server.
 
         Return at once if the action is refused, or if another action is in progress. Cancelling
         this call withdraws the action, unless the machine has already been told to stop.
         """
-        if self._task is not None and not self._task.done():
-            return
-        self._is_withdrawn = False
+        while self._task is not None and not self._task.done():
+            if not self._attempt.objection:
+                return
+            await asyncio.wait((self._task,))  # it only has to end its drain
+        now = self._state.snapshot()
+        groups = tuple(groups_on(now, self._state.me)) if now else ()
+        attempt = self._attempt = _Attempt(groups, monitor)
         # A task of its own, so that a withdrawn action still ends its drain.
         self._task = asyncio.create_task(self._take(MachineAction(action), reason, key))
         try:
             await asyncio.shield(self._task)
         except asyncio.CancelledError:
-            self._is_withdrawn = True
+            attempt.objection = "the monitor that requested it was changed or deleted"
             raise
 
     async def _take(self, action: MachineAction, reason: str, key: str) -> None:
@@ -107,42 +124,47 @@ class MachineActions:
             if not self._remember((*state.machine_actions, past)[-_REMEMBERED:]):
                 return  # an action that is not counted could be repeated forever
             state.events.emit("machine_action_taken", action=action.value, reason=reason)
-            await self._depart(action, reason)
+            try:
+                why = await self._depart(action, reason)
+            except Exception as error:  # noqa: BLE001 - the caller may no longer be waiting
+                why = repr(error)
+                state.events.emit("effect_failed", effect="machine", error=why)
+            if why and self._attempt.has_drained:
+                await self._stay(why)
         finally:
             # Unless the server is going down, the coordination loop now deletes its announcement.
             state.departing = self._is_going
             state.wake()
 
-    async def _depart(self, action: MachineAction, reason: str) -> None:
-        """Take the action, unless it is no longer allowed once the groups have left."""
+    async def _depart(self, action: MachineAction, reason: str) -> str:
+        """Take the action, or return why the server stays."""
         state = self._state
-        before, leave_until = state.snapshot(), state.clock.now() + LEAVE_S
+        leave_until = state.clock.now() + LEAVE_S
         if not await self._announce():
-            why = "cannot announce the final action in the store"
-            state.events.emit("machine_action_suppressed", action=action.value, reason=why)
-            return
-        if action in IN_ORDER:
+            return self._suppress(action, "cannot announce the final action in the store")
+        if action in IN_ORDER and not self._objection():
             await self._evacuate(reason, leave_until)
         await state.clock.sleep(EVENTS_LEAVE_S)
-        if why := await self._lasting_need() or self._objection(action):
-            state.events.emit("machine_action_suppressed", action=action.value, reason=why)
-        elif await self._end(action, reason):
-            self._is_going = True
-            return
-        # A shutdown that was already under way has the same drain, and keeps it.
-        if action in IN_ORDER and not (before and is_leaving(before, state.me)):
-            await self._stay(why or "the server could not be reset")
-
-    def _objection(self, action: MachineAction) -> str:
-        """Explain what else has come to forbid the action since it was decided; "" if nothing."""
-        snapshot = self._state.snapshot()
-        if self._is_withdrawn:
-            return "the monitor that requested it was changed or deleted"
-        if snapshot and (pause := pause_on(snapshot, snapshot.me)):
-            return pause_words(pause)
+        if why := await self._lasting_need() or self._objection():
+            return self._suppress(action, why)
         if action is MachineAction.STOP_AGENT and self._runs_something():
-            return "groups are still running on this server"
+            return self._suppress(action, "groups are still running on this server")
+        if not await self._end(action, reason):
+            return "the server could not be reset"
+        self._is_going = True
         return ""
+
+    def _suppress(self, action: MachineAction, why: str) -> str:
+        self._state.events.emit("machine_action_suppressed", action=action.value, reason=why)
+        return why
+
+    def _objection(self) -> str:
+        """Explain why the action in progress has been withdrawn; "" if it has not."""
+        attempt, now = self._attempt, self._state.snapshot()
+        if now and not attempt.objection:
+            pause = pause_since(now, attempt.groups, attempt.monitor)
+            attempt.objection = pause_words(pause) if pause else ""
+        return attempt.objection
 
     async def _announce(self) -> bool:
         """Store that this server is about to go; return whether that record has come back in time.
@@ -189,8 +211,12 @@ class MachineActions:
         """
         state = self._state
         name = (Requester.FINAL_ACTION, state.me)
+        # A shutdown that was already under way has the same drain, and keeps it.
+        self._attempt.has_drained = not ((now := state.snapshot()) and is_shutting_down(now))
         await ask(state, OperationKind.DRAIN, f"server/{state.me}", name, reason, state.boot_id)
         while (self._runs_something() or self._awaits_spare()) and state.clock.now() < end:
+            if self._objection():
+                return
             await state.clock.sleep(_POLL_S)
 
     async def _lasting_need(self) -> str:
@@ -198,7 +224,7 @@ class MachineActions:
         state = self._state
         end = state.clock.now() + MAJORITY_WAIT_S
         while why := needed_by_the_rest(now) if (now := state.snapshot()) else "":
-            if state.clock.now() >= end:
+            if state.clock.now() >= end or self._objection():
                 break
             await state.clock.sleep(_POLL_S)
         return why

@@ -372,7 +372,8 @@ class MonitorRun:
             action = self._spec.recovery.final_action
             self._emit("monitor_parked", action=action)
             if action in set(MachineAction):
-                await self._state.act_on_machine(action, f"monitor {self.name}: {why}", "")
+                reason = f"monitor {self.name}: {why}"
+                await self._state.act_on_machine(action, reason, "", self.name)
 
     async def _repair(self, counted: MonitorStatus) -> None:
         said = await run_script(self._state, self._run_script, counted, self._spec)

@@ -40,15 +40,15 @@ from reconciler.ports.peers import Peers
 from reconciler.ports.store import Store
 from specs.resource import Resource
 
-ActOnMachine = Callable[[str, str, str], Awaitable[None]]
+ActOnMachine = Callable[[str, str, str, str], Awaitable[None]]
 """A callback that takes a final action, such as a reboot; see `loops.machine.MachineActions.take`.
 
 Its arguments are the action, the reason, and a key for the group or monitor that requests it.
 """
 
 
-async def _nobody_acts(action: str, reason: str, key: str) -> None:
-    del action, reason, key
+async def _nobody_acts(action: str, reason: str, key: str, monitor: str) -> None:
+    del action, reason, key, monitor
 
 
 async def _no_search(again: bool) -> None:

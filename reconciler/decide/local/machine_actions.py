@@ -7,19 +7,19 @@ These limits do not apply to safety mechanisms: the dead-man timer, the watchdog
 after a failed stop.
 """
 
-from collections.abc import Container
+from collections.abc import Container, Iterable
 from enum import StrEnum
 
 from reconciler.decide.actions import ActOnMachine, Effect, ForgetMachineActions, Write
 from reconciler.decide.fencing.drills import drilled_levels
 from reconciler.decide.keys import Keys
 from reconciler.decide.ownership.final_actions import failure_limit, reached_before
-from reconciler.decide.records import CauseCode, OperationKind, OperationPhase, Wanted
-from reconciler.decide.records.maintenance import pause_words
+from reconciler.decide.records import CauseCode, OperationKind, OperationPhase, Requester, Wanted
+from reconciler.decide.records.maintenance import Pause, pause_words
 from reconciler.decide.servers.cluster_stop import is_cluster_stopped
 from reconciler.decide.servers.drain import in_procedure, is_leaving
 from reconciler.decide.servers.membership import Standing, session_proven, standing
-from reconciler.decide.servers.pause import pause_on
+from reconciler.decide.servers.pause import pause_of, pause_of_group, pause_on
 from reconciler.decide.servers.spare_vote import partner, spare_can_replace, spare_replaces
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import is_recent
@@ -57,6 +57,23 @@ def machine_obstacle(snapshot: Snapshot, action: str = MachineAction.REBOOT) -> 
     if is_cluster_stopped(snapshot):
         return "the cluster is stopped"
     return needed_by_the_rest(snapshot) or needs_drill(snapshot, action) or limit_reached(snapshot)
+
+
+def pause_since(snapshot: Snapshot, groups: Iterable[str], monitor: str) -> Pause | None:
+    """Return the maintenance mode that withdraws a final action in progress, or None.
+
+    `groups` ran here when it began, and may have been released since. `monitor` requested it.
+    """
+    of_groups = (pause_of_group(snapshot, group) for group in groups)
+    of_monitor = pause_of(snapshot, f"monitor/{monitor}") if monitor else None
+    return pause_on(snapshot, snapshot.me) or of_monitor or next(filter(None, of_groups), None)
+
+
+def is_shutting_down(snapshot: Snapshot) -> bool:
+    """Return whether this server is leaving for another reason than a final action."""
+    if not is_leaving(snapshot, snapshot.me):
+        return False
+    return snapshot.cordons[snapshot.me].record.requester is not Requester.FINAL_ACTION
 
 
 def needs_drill(snapshot: Snapshot, action: str) -> str:

@@ -67,7 +67,7 @@ class Cordon(RequestedRecord):
 
     The record is stored at run/cordons/<server>. If `boot_id` is set, the server is shutting down
     and the record applies only to that boot. Otherwise it applies until `undrain`. `last_boot` is
-    set if a server that an operator drained is also shutting down.
+    set if a server that an operator or a final action drained is also shutting down.
 
     `groups` lists the groups that ran on the server when the drain began. The drain ends
     automatically at `until_wall` (0: never). With `move_back`, the groups then return. `procedure`

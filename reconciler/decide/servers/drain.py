@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from reconciler.decide.actions import Write
 from reconciler.decide.keys import Keys
-from reconciler.decide.records import Cordon, Operation, Wanted
+from reconciler.decide.records import Cordon, Operation, Requester, Wanted
 from reconciler.decide.records.maintenance import CLUSTER, ProcedureKind, drain_end_words
 from reconciler.decide.servers.membership import (
     Standing,
@@ -158,7 +158,16 @@ def _joined(there: Cordon, new: Cordon) -> Cordon:
         return there.model_copy(update={"last_boot": new.boot_id})
     if not new.boot_id:
         return new.model_copy(update={"last_boot": there.boot_id})
-    return there if there.boot_id == new.boot_id else new
+    if there.boot_id != new.boot_id:
+        return new
+    if there.requester is Requester.FINAL_ACTION and new.requester is not Requester.FINAL_ACTION:
+        return there.model_copy(update={"last_boot": new.boot_id})
+    return there
+
+
+def _is_shutdown(cordon: Cordon) -> bool:
+    """Return whether a shutdown of the machine began this boot's drain, or has joined it."""
+    return cordon.requester is not Requester.FINAL_ACTION or bool(cordon.last_boot)
 
 
 def _is_dead_instance(snapshot: Snapshot, name: str) -> bool:
@@ -200,7 +209,8 @@ def plan_undrain(snapshot: Snapshot, keys: Keys, operation: Operation) -> tuple[
     """Return the write that ends a drain, and its message.
 
     If groups are to move back, the drain is marked as expired, which triggers the move-back. A
-    request with a boot id withdraws only that boot's shutdown, and leaves an operator's drain.
+    request with a boot id withdraws only that boot's shutdown, and leaves an operator's drain. A
+    final action withdraws only itself.
     """
     server = operation.target.removeprefix("server/")
     stored = snapshot.cordons.get(server)
@@ -212,6 +222,8 @@ def plan_undrain(snapshot: Snapshot, keys: Keys, operation: Operation) -> tuple[
         is_leaving_now = cordon.last_boot == operation.boot_id
         change = Write(keys.cordon(server), stays, stored.mod_revision) if is_leaving_now else None
         return change, f"{server} stays drained"
+    if operation.requester is Requester.FINAL_ACTION and _is_shutdown(cordon):
+        return None, f"{server} stays drained"
     if not (cordon.groups and (operation.move_back or cordon.move_back)):
         return Write(keys.cordon(server), None, stored.mod_revision), text
     end = {"until_wall": snapshot.wall, "move_back": True, "last_boot": "", "who": operation.who}

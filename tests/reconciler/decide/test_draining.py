@@ -1,7 +1,9 @@
 """Drained servers: their groups leave in order, they take no others, and a shutdown is no crash."""
 
+import pytest
+
 from reconciler.decide.fencing.plan import matters
-from reconciler.decide.records import Cordon, Operation, OperationKind, OperationPhase
+from reconciler.decide.records import Cordon, Operation, OperationKind, OperationPhase, Requester
 from tests.support.decide.build import KEYS, Scene, boot, granted, result, verdict, written
 
 
@@ -151,3 +153,20 @@ def test_a_drain_whose_record_is_unreadable_is_not_taken_for_ended() -> None:
     made = scene().operation(OperationKind.DRAIN, "server/n1", phase=OperationPhase.RUNNING)
     made.unreadable.add(KEYS.cordon("n1"))
     assert not [write for write in made.decide().writes if isinstance(write.record, Operation)]
+
+
+@pytest.mark.parametrize(
+    ("drains", "stays"),
+    [
+        ((Requester.FINAL_ACTION,), False),
+        ((Requester.FINAL_ACTION, Requester.FINAL_ACTION), False),
+        ((Requester.FINAL_ACTION, Requester.PERSON), True),
+        ((Requester.PERSON, Requester.FINAL_ACTION), True),
+    ],
+)
+def test_a_withdrawn_final_action_leaves_the_drain_of_a_shutdown(drains, stays) -> None:
+    made = Scene()
+    steps = [(OperationKind.DRAIN, requester) for requester in drains]
+    for number, (kind, who) in enumerate([*steps, (OperationKind.UNDRAIN, Requester.FINAL_ACTION)]):
+        made.operation(kind, "server/n2", f"0{number}", boot_id=boot("n2"), requester=who).settle()
+    assert ("n2" in made.snapshot().cordons) is stays

@@ -9,8 +9,8 @@ import pytest
 
 from reconciler.decide.actions import ActOnMachine, ForgetMachineActions
 from reconciler.decide.decide import decide
-from reconciler.decide.records import Cordon, Departure, KnownDevice, Operation, Phase
-from reconciler.decide.records.maintenance import Pause
+from reconciler.decide.records import Cordon, Departure, KnownDevice, Operation, Phase, Requester
+from reconciler.decide.records.maintenance import Pause, pause_name
 from reconciler.decide.snapshot import LocalGroup, PastAction, Snapshot, Stored
 from reconciler.loops.machine import MachineActions
 from reconciler.loops.state import AgentState
@@ -381,10 +381,19 @@ async def test_a_server_that_cannot_be_reset_withdraws_its_announcement() -> Non
 
 async def test_so_does_one_whose_reset_fails_unexpectedly() -> None:
     agent = Agent()
-    agent.machine.crash = None
-    with pytest.raises(TypeError):
-        await agent.hand.take("crash", "it broke")
-    assert withdraws(agent)
+    agent.machine.reset = None
+    await agent.hand.take("reboot", "it broke")
+    assert (withdraws(agent), agent.events.names[-1]) == (True, "effect_failed")
+    assert [one.kind for one in agent.store.written] == ["drain", "undrain"]
+
+
+async def test_the_drain_of_an_earlier_action_is_not_taken_for_a_shutdown() -> None:
+    agent, scene = Agent(), Scene()
+    earlier = Cordon(server="n1", boot_id=boot("n1"), requester=Requester.FINAL_ACTION)
+    scene.put("cordons", "n1", earlier)
+    agent.state.scene = scene.snapshot
+    await agent.hand.take("reboot", "it broke")
+    assert [one.kind for one in agent.store.written] == ["drain", "undrain"]
 
 
 @pytest.mark.parametrize("action", ["reboot", "stop-agent"])
@@ -395,13 +404,22 @@ async def test_a_server_that_fails_to_go_takes_groups_again(action: str) -> None
     assert [one.kind for one in agent.store.written] == ["drain", "undrain"]
 
 
-async def test_maintenance_mode_that_begins_during_the_evacuation_keeps_the_server() -> None:
-    agent, paused = Agent("reset"), Scene()
-    paused.put("pauses", "cluster", Pause(target="cluster", for_s=600, until_wall=WALL + 600))
-    agent.state.scene = lambda: paused.snapshot() if agent.store.written else Scene().snapshot()
-    await agent.hand.take("reboot", "it broke")
-    assert agent.machine.told == []
-    assert [one.kind for one in agent.store.written] == ["drain", "undrain"]
+@pytest.mark.parametrize(
+    ("target", "goes"),
+    [("cluster", False), ("group/web", False), ("monitor/m", False), ("monitor/other", True)],
+)
+async def test_maintenance_mode_that_begins_during_the_evacuation_keeps_the_server(
+    target: str, goes: bool
+) -> None:
+    """The server no longer owns web by then."""
+    agent, before, paused = Agent("reset"), Scene().group("web").own("n1"), Scene()
+    paused.put("pauses", pause_name(target), Pause(target=target, for_s=600, until_wall=WALL + 600))
+    agent.state.scene = lambda: paused.snapshot() if agent.store.written else before.snapshot()
+    agent.state.local_groups["web"] = LocalGroup("web", 1, Phase.STOPPING)
+    await agent.hand.take("reboot", "it broke", monitor="m")
+    assert agent.machine.told == ["reset"] * goes
+    assert [one.kind for one in agent.store.written] == ["drain"] + ["undrain"] * (not goes)
+    assert goes or agent.clock.now() < 102.0, "the evacuation ends at once"
 
 
 async def test_an_announcement_waits_for_a_new_session() -> None:
@@ -464,3 +482,26 @@ async def test_a_monitor_that_ends_during_the_reset_does_not_interrupt_it(obeys:
     agent.machine.reset = slowly
     await cancel_reboot(agent, lambda: "machine_reset" in agent.events.names)
     assert (agent.machine.told, withdraws(agent)) == (["reset"], not obeys)
+
+
+async def test_an_action_that_is_withdrawn_during_its_announcement_moves_no_group() -> None:
+    agent = Agent("reset")
+    await cancel_reboot(agent, lambda: True)
+    assert (agent.machine.told, agent.store.written) == ([], [])
+
+
+async def test_the_action_of_an_edited_monitor_follows_the_withdrawn_one() -> None:
+    agent, later = Agent("crash"), []
+
+    def is_edited() -> bool:
+        if "machine_action_taken" in agent.events.names and not later:
+            later.append(asyncio.create_task(again()))
+            return True
+        return False
+
+    async def again() -> None:
+        await asyncio.sleep(0)  # the old monitor is cancelled first
+        await agent.hand.take("crash", "it is still broken")
+
+    await cancel_reboot(agent, is_edited)
+    assert agent.machine.told == ["crash"]
