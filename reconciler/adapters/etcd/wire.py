@@ -223,7 +223,13 @@ class Wire:
 
     async def keep_alive(self, lease: int, timeout_s: float) -> LeaseAnswer:
         """Renew a lease once. If it is gone, this fails with `LEASE_LOST`."""
-        answer = await _unary(self._keep_alive, rpc.LeaseKeepAliveRequest(ID=lease), timeout_s)
+        # grpcio leaks each cancelled request, so an abandoned renewal runs to its timeout. Unlike a
+        # late write, a late renewal is harmless: it delays an expiry, and revives no lease.
+        request = rpc.LeaseKeepAliveRequest(ID=lease)
+        renewal = asyncio.create_task(_unary(self._keep_alive, request, timeout_s))
+        renewal.add_done_callback(_see)
+        await asyncio.wait({renewal})  # unlike `await renewal`, this passes no cancellation on
+        answer = renewal.result()
         if answer is None:
             raise AttemptFailed(Kind.UNKNOWN, "the keep-alive stream ended")
         if answer.TTL <= 0:
@@ -363,27 +369,10 @@ async def _unary(
     method: Any, request: Any, timeout_s: float, metadata: tuple[Any, ...] = _NEEDS_LEADER
 ) -> Any:
     call = method(request, timeout=timeout_s, metadata=metadata)
-    answer = asyncio.ensure_future(call)
     try:
-        await asyncio.wait({answer})  # unlike `await call`, this passes no cancellation on
-        return answer.result()
+        return await call
     except _CALL_ERRORS as error:
         raise await _failure_of(call, error) from None
-    finally:
-        answer.add_done_callback(_see)
-        _abort(call)
-
-
-def _abort(call: Any) -> None:
-    """Cancel a unary call unless it is over, so that a request that still waits is never sent.
-
-    grpcio frees a request only when its own task receives the result. The public `cancel` cancels
-    that task too, and so leaks the request and 1 KiB more. `_cancel` is the half that ends the RPC.
-    """
-    if hasattr(call, "_cancel"):
-        call._cancel("the answer is no longer needed")  # noqa: SLF001
-    else:
-        call.cancel()
 
 
 def _see(answer: "asyncio.Future[Any]") -> None:

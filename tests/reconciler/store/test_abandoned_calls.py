@@ -1,4 +1,4 @@
-"""A request that is cancelled or refused keeps no memory."""
+"""A lease renewal that is abandoned or refused keeps no memory."""
 
 import asyncio
 import ctypes
@@ -13,7 +13,6 @@ import pytest
 
 from reconciler.adapters.etcd.failure import AttemptFailed, Kind
 from reconciler.adapters.etcd.wire import Wire
-from reconciler.ports.store import Put, Transaction
 from tests.reconciler.store.other_rules import Call, OtherRules, Stream
 from tests.support.lab.etcd_cluster import OWN_RELEASE, EtcdCluster, Release
 
@@ -87,10 +86,9 @@ async def cluster(etcd_clusters: Callable[[Release], EtcdCluster]) -> EtcdCluste
     return found
 
 
-async def test_a_cancelled_write_keeps_no_memory() -> None:
-    write = Transaction((), (Put("/key", bytes(4096)),))
+async def test_an_abandoned_renewal_keeps_no_memory() -> None:
     async with absent_member(refuses=False) as wire:
-        assert await kept_by_each(lambda: abandon(wire.transact(write, DEADLINE_S))) < NOISE_BYTES
+        assert await kept_by_each(lambda: abandon(wire.keep_alive(1, 0.2))) < NOISE_BYTES
 
 
 async def test_a_refused_renewal_keeps_no_memory() -> None:
