@@ -133,13 +133,14 @@ class ActOnMachine:
     """An order to apply a final recovery action, such as a reboot, to this server.
 
     The action is taken once for each `key`. It is not taken if `obstacle` gives a reason against
-    it.
+    it. `group` is the group that requests it.
     """
 
     action: str
     reason: str
     key: str
     obstacle: str = ""
+    group: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,9 +17,10 @@ from reconciler.decide.local.machine_actions import (
     IN_ORDER,
     MachineAction,
     has_announced,
-    is_shutting_down,
+    machine_obstacle,
     needed_by_the_rest,
     pause_since,
+    shares_drain,
 )
 from reconciler.decide.records import Departure, OperationKind, Phase, Requester
 from reconciler.decide.records.maintenance import pause_words
@@ -52,7 +53,7 @@ _REMEMBERED = 50
 
 @dataclass(slots=True)
 class _Attempt:
-    """The action in progress. `groups` ran on this server when it began."""
+    """The action in progress. `groups` ran on this server when it began, or requested it."""
 
     groups: tuple[str, ...] = ()
     monitor: str = ""
@@ -94,10 +95,12 @@ class MachineActions:
                     "machine_action_suppressed", action=effect.action, reason=effect.obstacle
                 )
         else:
-            await self.take(effect.action, effect.reason, effect.key)
+            await self.take(effect.action, effect.reason, effect.key, group=effect.group)
 
-    async def take(self, action: str, reason: str, key: str = "", monitor: str = "") -> None:
-        """Take a final action, such as a reboot, on this server.
+    async def take(
+        self, action: str, reason: str, key: str = "", monitor: str = "", group: str = ""
+    ) -> None:
+        """Take a final action, such as a reboot, on this server, for a `monitor` or a `group`.
 
         Return at once if the action is refused, or if another action is in progress. Cancelling
         this call withdraws the action, unless the machine has already been told to stop.
@@ -106,8 +109,14 @@ class MachineActions:
             if not self._attempt.objection:
                 return
             await asyncio.wait((self._task,))  # it only has to end its drain
+            if self._is_going:
+                return
+            if (now := self._state.snapshot()) and (why := machine_obstacle(now, action)):
+                self._suppress(MachineAction(action), why)
+                return
         now = self._state.snapshot()
         groups = tuple(groups_on(now, self._state.me)) if now else ()
+        groups += (group,) if group else ()
         attempt = self._attempt = _Attempt(groups, monitor)
         # A task of its own, so that a withdrawn action still ends its drain.
         self._task = asyncio.create_task(self._take(MachineAction(action), reason, key))
@@ -145,7 +154,8 @@ class MachineActions:
         if action in IN_ORDER and not self._objection():
             await self._evacuate(reason, leave_until)
         await state.clock.sleep(EVENTS_LEAVE_S)
-        if why := await self._lasting_need() or self._objection():
+        need = await self._lasting_need()
+        if why := self._objection() or need:
             return self._suppress(action, why)
         if action is MachineAction.STOP_AGENT and self._runs_something():
             return self._suppress(action, "groups are still running on this server")
@@ -211,8 +221,7 @@ class MachineActions:
         """
         state = self._state
         name = (Requester.FINAL_ACTION, state.me)
-        # A shutdown that was already under way has the same drain, and keeps it.
-        self._attempt.has_drained = not ((now := state.snapshot()) and is_shutting_down(now))
+        self._attempt.has_drained = True
         await ask(state, OperationKind.DRAIN, f"server/{state.me}", name, reason, state.boot_id)
         while (self._runs_something() or self._awaits_spare()) and state.clock.now() < end:
             if self._objection():
@@ -230,11 +239,13 @@ class MachineActions:
         return why
 
     async def _stay(self, reason: str) -> None:
-        """End the drain of the evacuation. The store may be electing a leader."""
+        """End the evacuation's drain, unless it is shared. The store may be electing a leader."""
         state = self._state
         name, end = (Requester.FINAL_ACTION, state.me), state.clock.now() + LEAVE_S
         request = (OperationKind.UNDRAIN, f"server/{state.me}", name, reason, state.boot_id)
-        while not await ask(state, *request) and state.clock.now() < end:
+        while not ((now := state.snapshot()) and shares_drain(now)):
+            if await ask(state, *request) or state.clock.now() >= end:
+                return
             await state.clock.sleep(_RETRY_S)
 
     def _awaits_spare(self) -> bool:

@@ -16,8 +16,9 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.ownership.final_actions import failure_limit, reached_before
 from reconciler.decide.records import CauseCode, OperationKind, OperationPhase, Requester, Wanted
 from reconciler.decide.records.maintenance import Pause, pause_words
+from reconciler.decide.records.surveys import FEATURE
 from reconciler.decide.servers.cluster_stop import is_cluster_stopped
-from reconciler.decide.servers.drain import in_procedure, is_leaving
+from reconciler.decide.servers.drain import cordon_of, in_procedure, is_leaving, is_shutdown
 from reconciler.decide.servers.membership import Standing, session_proven, standing
 from reconciler.decide.servers.pause import pause_of, pause_of_group, pause_on
 from reconciler.decide.servers.spare_vote import partner, spare_can_replace, spare_replaces
@@ -69,11 +70,24 @@ def pause_since(snapshot: Snapshot, groups: Iterable[str], monitor: str) -> Paus
     return pause_on(snapshot, snapshot.me) or of_monitor or next(filter(None, of_groups), None)
 
 
-def is_shutting_down(snapshot: Snapshot) -> bool:
-    """Return whether this server is leaving for another reason than a final action."""
-    if not is_leaving(snapshot, snapshot.me):
+def shares_drain(snapshot: Snapshot) -> bool:
+    """Return whether withdrawing the drain of a final action could end another drain with it."""
+    own = (f"server/{snapshot.me}", snapshot.boot_id)
+    shutdowns = [
+        one.kind
+        for one in (stored.record for _, stored in sorted(snapshot.operations.items()))
+        if (one.target, one.boot_id) == own
+        and one.kind in (OperationKind.DRAIN, OperationKind.UNDRAIN)
+        and one.requester is not Requester.FINAL_ACTION
+    ]
+    if shutdowns[-1:] == [OperationKind.DRAIN]:
+        return True
+    if (cordon := cordon_of(snapshot, snapshot.me)) is None:
         return False
-    return snapshot.cordons[snapshot.me].record.requester is not Requester.FINAL_ACTION
+    if cordon.boot_id:
+        return is_shutdown(cordon)
+    # A coordinator of 0.2.0 or older would end the operator's drain as well.
+    return any(FEATURE not in one.record.features for one in snapshot.sessions.values())
 
 
 def needs_drill(snapshot: Snapshot, action: str) -> str:
@@ -199,6 +213,6 @@ def _final_action(snapshot: Snapshot, name: str) -> ActOnMachine | None:
     key = f"{name}/{record.epoch}"
     if any(taken.key == key for taken in snapshot.machine_actions):
         return None
-    return ActOnMachine(
-        action.value, f"group {name} {record.cause}", key, machine_obstacle(snapshot)
-    )
+    pause = pause_of_group(snapshot, name)
+    obstacle = machine_obstacle(snapshot) or (pause_words(pause) if pause else "")
+    return ActOnMachine(action.value, f"group {name} {record.cause}", key, obstacle, name)

@@ -165,7 +165,7 @@ def _joined(there: Cordon, new: Cordon) -> Cordon:
     return there
 
 
-def _is_shutdown(cordon: Cordon) -> bool:
+def is_shutdown(cordon: Cordon) -> bool:
     """Return whether a shutdown of the machine began this boot's drain, or has joined it."""
     return cordon.requester is not Requester.FINAL_ACTION or bool(cordon.last_boot)
 
@@ -222,7 +222,7 @@ def plan_undrain(snapshot: Snapshot, keys: Keys, operation: Operation) -> tuple[
         is_leaving_now = cordon.last_boot == operation.boot_id
         change = Write(keys.cordon(server), stays, stored.mod_revision) if is_leaving_now else None
         return change, f"{server} stays drained"
-    if operation.requester is Requester.FINAL_ACTION and _is_shutdown(cordon):
+    if operation.requester is Requester.FINAL_ACTION and is_shutdown(cordon):
         return None, f"{server} stays drained"
     if not (cordon.groups and (operation.move_back or cordon.move_back)):
         return Write(keys.cordon(server), None, stored.mod_revision), text

@@ -9,6 +9,7 @@ from reconciler.decide.actions import ActOnMachine, ForgetMachineActions, ResetS
 from reconciler.decide.decide import decide_locally
 from reconciler.decide.local.machine_actions import limit_reached, machine_obstacle, plan_machine
 from reconciler.decide.records import OperationKind, OperationPhase, Phase, Proof, Verdict
+from reconciler.decide.records.maintenance import Pause, pause_name, pause_words
 from reconciler.decide.snapshot import LocalGroup, PastAction, Snapshot
 from tests.support.decide.build import WALL, Scene, boot
 
@@ -48,6 +49,13 @@ def test_the_server_where_a_group_gave_up_acts_on_itself(wished: str, done: str)
 @pytest.mark.parametrize("wished", ["none", "stop-group"])
 def test_other_final_actions_leave_the_server_alone(wished: str) -> None:
     assert action(failed_often(wished).snapshot()) is None
+
+
+def test_maintenance_mode_of_the_group_that_gave_up_keeps_the_server() -> None:
+    scene, pause = failed_often(), Pause(target="group/web", for_s=600, until_wall=WALL + 600)
+    scene.put("pauses", pause_name(pause.target), pause)
+    found = action(scene.snapshot())
+    assert (found.group, found.obstacle) == ("web", pause_words(pause))
 
 
 def test_it_is_done_once_for_an_epoch() -> None:

@@ -9,7 +9,15 @@ import pytest
 
 from reconciler.decide.actions import ActOnMachine, ForgetMachineActions
 from reconciler.decide.decide import decide
-from reconciler.decide.records import Cordon, Departure, KnownDevice, Operation, Phase, Requester
+from reconciler.decide.records import (
+    Cordon,
+    Departure,
+    KnownDevice,
+    Operation,
+    OperationKind,
+    Phase,
+    Requester,
+)
 from reconciler.decide.records.maintenance import Pause, pause_name
 from reconciler.decide.snapshot import LocalGroup, PastAction, Snapshot, Stored
 from reconciler.loops.machine import MachineActions
@@ -299,6 +307,27 @@ async def test_a_shutdown_that_was_under_way_keeps_its_drain() -> None:
     assert [one.kind for one in agent.store.written] == ["drain"]
 
 
+@pytest.mark.parametrize(
+    ("shutdown", "features", "asked"),
+    [
+        ((), ("adoption",), ["drain", "undrain"]),
+        (("drain",), ("adoption",), ["drain"]),
+        (("drain", "undrain"), ("adoption",), ["drain", "undrain"]),
+        ((), ("maintenance",), ["drain"]),
+    ],
+)
+async def test_a_drained_server_keeps_its_drain_and_its_shutdown(shutdown, features, asked) -> None:
+    agent, scene = Agent(), Scene()
+    scene.put("cordons", "n1", Cordon(server="n1", last_boot=boot("n1")))
+    for name, stored in scene.snapshot().sessions.items():
+        scene.put("sessions", name, stored.record.model_copy(update={"features": features}))
+    for number, kind in enumerate(shutdown):
+        scene.operation(OperationKind(kind), "server/n1", f"0{number}", boot_id=boot("n1"))
+    agent.state.scene = scene.snapshot
+    await agent.hand.take("reboot", "it broke")
+    assert [one.kind for one in agent.store.written] == asked
+
+
 async def test_the_end_of_that_drain_outlasts_an_election() -> None:
     agent, lost = Agent("power-off"), Scene().no_session("n2").silence("n2")
     agent.state.scene, commit = lost.snapshot, agent.store.commit
@@ -406,7 +435,10 @@ async def test_a_server_that_fails_to_go_takes_groups_again(action: str) -> None
 
 @pytest.mark.parametrize(
     ("target", "goes"),
-    [("cluster", False), ("group/web", False), ("monitor/m", False), ("monitor/other", True)],
+    [
+        *((target, False) for target in ("cluster", "group/web", "group/parked", "monitor/m")),
+        ("monitor/other", True),
+    ],
 )
 async def test_maintenance_mode_that_begins_during_the_evacuation_keeps_the_server(
     target: str, goes: bool
@@ -416,7 +448,7 @@ async def test_maintenance_mode_that_begins_during_the_evacuation_keeps_the_serv
     paused.put("pauses", pause_name(target), Pause(target=target, for_s=600, until_wall=WALL + 600))
     agent.state.scene = lambda: paused.snapshot() if agent.store.written else before.snapshot()
     agent.state.local_groups["web"] = LocalGroup("web", 1, Phase.STOPPING)
-    await agent.hand.take("reboot", "it broke", monitor="m")
+    await agent.hand.take("reboot", "it broke", monitor="m", group="parked")
     assert agent.machine.told == ["reset"] * goes
     assert [one.kind for one in agent.store.written] == ["drain"] + ["undrain"] * (not goes)
     assert goes or agent.clock.now() < 102.0, "the evacuation ends at once"
