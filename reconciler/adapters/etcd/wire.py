@@ -226,7 +226,9 @@ class Wire:
         # grpcio leaks each cancelled request, so an abandoned renewal runs to its timeout. Unlike a
         # late write, a late renewal is harmless: it delays an expiry, and revives no lease.
         request = rpc.LeaseKeepAliveRequest(ID=lease)
-        renewal = asyncio.create_task(_unary(self._keep_alive, request, timeout_s))
+        # The call begins here, because the channel may be closed before the task first runs.
+        call = self._keep_alive(request, timeout=timeout_s, metadata=_NEEDS_LEADER)
+        renewal = asyncio.create_task(_answer_to(call))
         renewal.add_done_callback(_see)
         await asyncio.wait({renewal})  # unlike `await renewal`, this passes no cancellation on
         answer = renewal.result()
@@ -368,7 +370,10 @@ def prefix_end(prefix: str) -> bytes:
 async def _unary(
     method: Any, request: Any, timeout_s: float, metadata: tuple[Any, ...] = _NEEDS_LEADER
 ) -> Any:
-    call = method(request, timeout=timeout_s, metadata=metadata)
+    return await _answer_to(method(request, timeout=timeout_s, metadata=metadata))
+
+
+async def _answer_to(call: Any) -> Any:
     try:
         return await call
     except _CALL_ERRORS as error:

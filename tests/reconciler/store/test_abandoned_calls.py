@@ -91,6 +91,22 @@ async def test_an_abandoned_renewal_keeps_no_memory() -> None:
         assert await kept_by_each(lambda: abandon(wire.keep_alive(1, 0.2))) < NOISE_BYTES
 
 
+@pytest.mark.parametrize("turns", [1, 2, 3])
+async def test_a_renewal_whose_channel_is_closed_fails_like_any_other(turns: int) -> None:
+    async with absent_member(refuses=False) as wire:
+        renewal = asyncio.create_task(wire.keep_alive(1, DEADLINE_S))
+        closing = asyncio.create_task(close_after(wire, turns - 1))
+        with pytest.raises(AttemptFailed):
+            await renewal
+        await closing
+
+
+async def close_after(wire: Wire, turns: int) -> None:
+    for _ in range(turns):
+        await asyncio.sleep(0)
+    await wire.close(0)
+
+
 async def test_a_refused_renewal_keeps_no_memory() -> None:
     async with absent_member(refuses=True) as wire:
 
