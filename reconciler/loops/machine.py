@@ -139,7 +139,7 @@ class MachineActions:
                 why = repr(error)
                 state.events.emit("effect_failed", effect="machine", error=why)
             if why and self._attempt.has_drained:
-                await self._stay(why)
+                await self._stay(action, why)
         finally:
             # Unless the server is going down, the coordination loop now deletes its announcement.
             state.departing = self._is_going
@@ -238,7 +238,7 @@ class MachineActions:
             await state.clock.sleep(_POLL_S)
         return why
 
-    async def _stay(self, reason: str) -> None:
+    async def _stay(self, action: MachineAction, reason: str) -> None:
         """End the evacuation's drain, unless it is shared. The store may be electing a leader."""
         state = self._state
         name, end = (Requester.FINAL_ACTION, state.me), state.clock.now() + LEAVE_S
@@ -247,6 +247,8 @@ class MachineActions:
             if await ask(state, *request) or state.clock.now() >= end:
                 return
             await state.clock.sleep(_RETRY_S)
+        why = f"still marked as shutting down; if that is wrong: clusterctl undrain {state.me}"
+        self._suppress(action, why)
 
     def _awaits_spare(self) -> bool:
         snapshot = self._state.snapshot()

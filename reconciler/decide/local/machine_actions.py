@@ -72,22 +72,25 @@ def pause_since(snapshot: Snapshot, groups: Iterable[str], monitor: str) -> Paus
 
 def shares_drain(snapshot: Snapshot) -> bool:
     """Return whether withdrawing the drain of a final action could end another drain with it."""
-    own = (f"server/{snapshot.me}", snapshot.boot_id)
-    shutdowns = [
-        one.kind
-        for one in (stored.record for _, stored in sorted(snapshot.operations.items()))
-        if (one.target, one.boot_id) == own
-        and one.kind in (OperationKind.DRAIN, OperationKind.UNDRAIN)
-        and one.requester is not Requester.FINAL_ACTION
-    ]
-    if shutdowns[-1:] == [OperationKind.DRAIN]:
+    has_shutdown = False
+    for _, stored in sorted(snapshot.operations.items()):
+        one = stored.record
+        if one.target != f"server/{snapshot.me}" or one.requester is Requester.FINAL_ACTION:
+            continue
+        if one.kind is OperationKind.DRAIN and one.boot_id == snapshot.boot_id:
+            has_shutdown = True
+        elif one.kind is OperationKind.UNDRAIN and one.phase is not OperationPhase.FAILED:
+            has_shutdown = False
+    if has_shutdown:
         return True
     if (cordon := cordon_of(snapshot, snapshot.me)) is None:
         return False
     if cordon.boot_id:
         return is_shutdown(cordon)
     # A coordinator of 0.2.0 or older would end the operator's drain as well.
-    return any(FEATURE not in one.record.features for one in snapshot.sessions.values())
+    deciders = [snapshot.coordinator.record.server] if snapshot.coordinator else snapshot.sessions
+    sessions = filter(None, map(snapshot.sessions.get, deciders))
+    return any(FEATURE not in one.record.features for one in sessions)
 
 
 def needs_drill(snapshot: Snapshot, action: str) -> str:

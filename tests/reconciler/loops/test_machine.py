@@ -322,10 +322,12 @@ async def test_a_drained_server_keeps_its_drain_and_its_shutdown(shutdown, featu
     for name, stored in scene.snapshot().sessions.items():
         scene.put("sessions", name, stored.record.model_copy(update={"features": features}))
     for number, kind in enumerate(shutdown):
-        scene.operation(OperationKind(kind), "server/n1", f"0{number}", boot_id=boot("n1"))
+        boot_id = boot("n1") if kind == "drain" else None
+        scene.operation(OperationKind(kind), "server/n1", f"0{number}", boot_id=boot_id)
     agent.state.scene = scene.snapshot
     await agent.hand.take("reboot", "it broke")
     assert [one.kind for one in agent.store.written] == asked
+    assert ("machine_action_suppressed" in agent.events.names) is ("undrain" not in asked)
 
 
 async def test_the_end_of_that_drain_outlasts_an_election() -> None:
