@@ -121,6 +121,6 @@ async def test_the_mark_of_another_resource_keeps_the_name_taken(bed: Bed) -> No
     update = bed.file("update", f'server {THERE}\nadd {NAME} 5 TXT "clusterctl a/b 1"\nsend\n')
     driver = bed.driver(dns_name(bed))
     bed.there.run("nsupdate", "-k", f"{bed.directory}/dns.key", update)
-    with pytest.raises(ResourceError, match="somebody else, with a TXT record"):
+    with pytest.raises(ResourceError, match="another owner, with a TXT record"):
         await driver.activate(permit())
     assert dig(bed, NAME) == []
