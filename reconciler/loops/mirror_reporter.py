@@ -122,7 +122,8 @@ class MirrorReporter:
                 seen = await self._idle.look(snapshot, name, engine=view is not None)
                 new = self._seen(snapshot, self._status(name, view), seen)
             except HostError as error:
-                new = self._status(name, None).model_copy(update={"problem": str(error)})
+                failed = {"problem": str(error), "starting": False}
+                new = self._status(name, None).model_copy(update=failed)
             old = sides.get(name)
             if old is not None and 0 < old.size < new.size:
                 events = self._state.events
@@ -192,9 +193,8 @@ class MirrorReporter:
         if view is None:
             common["disk"] = ""
             why = self._mirrors.problem(name) if isinstance(self._mirrors, DiskBindings) else ""
-            return MirrorStatus(
-                **common, engine=False, problem=why or "the mirror engine is not running"
-            )
+            problem = why or "the mirror engine is not running"
+            return MirrorStatus(**common, engine=False, starting=not why, problem=problem)
         fields = side(view)
         if fields["as_of_wall"] is None:
             fields["as_of_wall"] = self._last_in_sync(name, view)

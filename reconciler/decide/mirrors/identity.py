@@ -93,6 +93,16 @@ def is_undecided(snapshot: Snapshot, resource: Resource) -> bool:
     return lacks_source(stored.record if stored else None, reports_of(snapshot, resource))
 
 
+def awaits_engines(snapshot: Snapshot, resource: Resource) -> bool:
+    """Return whether a new mirror is undecided only because its engines are still starting."""
+    name = resource.metadata.name
+    if name in snapshot.mirrors or not is_undecided(snapshot, resource):
+        return False
+    reports = reports_of(snapshot, resource)
+    awaited = [mirror_status(snapshot, s, name) for s, report in reports.items() if report is None]
+    return bool(awaited) and all(status is None or status.starting for status in awaited)
+
+
 def holding(server: str, status: MirrorStatus | None) -> str:
     """Describe the data on the server's disk, so that an operator can choose the side to keep."""
     if status is None or not status.engine:

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from reconciler.decide.actions import Reason
 from reconciler.decide.mirrors.eligibility import missing_copies
 from reconciler.decide.mirrors.hybrid import followed, next_epoch
+from reconciler.decide.mirrors.identity import awaits_engines
 from reconciler.decide.ownership.case import (
     GroupCase,
     GroupPlan,
@@ -423,9 +424,19 @@ def _no_server(case: GroupCase, cause: Cause, found: tuple[Candidate, ...]) -> G
         reasons = (*reasons, *others, f"waiting since {clock_time(since)}")
     leader = case.snapshot.specs.relations.leader.get(case.name)
     is_moving = case.places is not None and leader in case.places.leaving
-    phase = Phase.STARTING if is_moving else Phase.BLOCKED
+    phase = Phase.STARTING if is_moving or _awaits_mirrors(case) else Phase.BLOCKED
     verdict = verdict_of(case, phase, reasons, found, command, is_hint=is_hint)
     return GroupPlan(verdict=verdict.model_copy(update={"waits_since_wall": since}))
+
+
+def _awaits_mirrors(case: GroupCase) -> bool:
+    """Return whether the group only waits for the first reports on the disks of new mirrors."""
+    snapshot, servers = case.snapshot, case.snapshot.specs.servers_of(case.name)
+    lacking = missing_copies(snapshot, case.name, servers)
+    if not lacking or any(availability(snapshot, server) is not None for server in servers):
+        return False
+    resources = snapshot.specs.resources
+    return all(awaits_engines(snapshot, resources[one.resource]) for one in lacking.values())
 
 
 def _past_unchecked(case: GroupCase, unseen: list[str]) -> tuple[str, str]:

@@ -66,7 +66,7 @@ class MirrorStatus(Record):
     even if the cluster's record names it; "" if there is no such reason. `to_copy` is what the
     other side lacks, or what has yet to arrive here; `rate` and `seconds_left` are known while
     copying. `as_of_wall` is the time up to which this side has all data; None means now. `engine`
-    is False while no mirror engine is running.
+    is False while no mirror engine is running; `starting` then means that no failure is known.
 
     `generation` identifies the data on this side, and `ancestors` are the generations that it
     descends from. `served` means that this side was the last primary, and is not known to have
@@ -89,6 +89,7 @@ class MirrorStatus(Record):
     boot_id: str
     peer: str = ""
     engine: bool = True
+    starting: bool = False
     serving: bool = False
     epoch: int = 0
     stage: str = ""

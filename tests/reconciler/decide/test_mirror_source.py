@@ -7,11 +7,11 @@ import pytest
 
 from reconciler.decide.actions import Decision
 from reconciler.decide.decide import decide
-from reconciler.decide.records import MirrorRecord, OperationKind
+from reconciler.decide.records import MirrorRecord, OperationKind, Phase
 from reconciler.resources.mirror_disk import MirrorDisk
 from specs.document import Metadata
 from specs.resource import Resource
-from tests.support.decide.build import KEYS, Scene, granted, result
+from tests.support.decide.build import KEYS, Scene, granted, result, verdict
 
 DISK = "/var/lib/data.img"
 DISKS = {"n1": DISK, "n2": DISK}
@@ -20,6 +20,8 @@ BLANK: Side = {"fresh": True, "generation": "f0"}
 DATA: Side = {"fresh": True, "generation": "f1", "content": "ext4"}
 STALE: Side = {"generation": "g1"}
 NEWER: Side = {"generation": "g2", "ancestors": ("g1",)}
+STARTING: Side = {"engine": False, "starting": True, "disk": ""}
+BROKEN: Side = {"engine": False, "problem": "no such device", "disk": ""}
 
 
 def scene(n1: Side | None, n2: Side | None) -> Scene:
@@ -69,6 +71,35 @@ def records(made: Scene) -> dict[str, MirrorRecord]:
 )
 def test_without_a_record_the_disks_decide(n1: Side, n2: Side | None, expected: str | None) -> None:
     assert owner(scene(n1, n2)) == expected
+
+
+def phase(made: Scene) -> Phase:
+    decision = decided(made)
+    assert granted(decision) is None
+    told = verdict(decision)
+    assert told is not None
+    return told.phase
+
+
+@pytest.mark.parametrize(
+    ("n1", "n2", "expected"),
+    [
+        (None, None, Phase.STARTING),
+        (STARTING, None, Phase.STARTING),
+        (BLANK, STARTING, Phase.STARTING),
+        (BLANK, BROKEN, Phase.BLOCKED),
+        (STARTING, BROKEN, Phase.BLOCKED),
+        (DATA, DATA, Phase.BLOCKED),
+    ],
+)
+def test_a_group_is_not_blocked_while_new_engines_start(
+    n1: Side | None, n2: Side | None, expected: Phase
+) -> None:
+    assert phase(scene(n1, n2)) is expected
+
+
+def test_a_group_is_blocked_by_a_side_that_cannot_report() -> None:
+    assert phase(scene(BLANK, None).silence("n2")) is Phase.BLOCKED
 
 
 @pytest.mark.parametrize("n1", [STALE, BLANK, DATA, None])

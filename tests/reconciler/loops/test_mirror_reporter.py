@@ -8,11 +8,13 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from reconciler.adapters.linux.bound_mirrors import BoundMirrors
 from reconciler.decide.records import OperationKind, OperationPhase
 from reconciler.decide.records.mirror_status import MirrorCheck
 from reconciler.loops.mirror_reporter import MirrorReporter, side, unfit
 from reconciler.loops.state import AgentState
 from reconciler.mirror.header import Header
+from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import EngineView
 from tests.support.decide.build import Scene
 from tests.support.loops.act_setup import World
@@ -107,6 +109,20 @@ async def test_a_side_without_an_engine_says_so(monkeypatch: pytest.MonkeyPatch)
     async with cared.running():
         await cared.until(lambda: "data" in cared.state.mirror_sides)
     assert not cared.state.mirror_sides["data"].engine
+
+
+@pytest.mark.parametrize(
+    ("answer", "problem", "starting"),
+    [(None, "", True), (None, "no such device", False), (HostError("no answer"), "", False)],
+)
+async def test_an_engine_is_starting_until_a_failure_is_known(
+    monkeypatch: pytest.MonkeyPatch, answer: HostError | None, problem: str, starting: bool
+) -> None:
+    cared, mirrors = Cared(mirrored(), monkeypatch), Mock(spec=BoundMirrors)
+    mirrors.view.side_effect, mirrors.problem.return_value = [answer], problem
+    monkeypatch.setattr(cared.loop, "_mirrors", mirrors)
+    await cared.loop._look(cared.scene.snapshot(), ("data",))
+    assert cared.state.mirror_sides["data"].starting is starting
 
 
 async def test_a_lost_lineage_is_reported_once(monkeypatch: pytest.MonkeyPatch) -> None:
