@@ -193,5 +193,6 @@ def assert_members_agree(servers: InstalledServers) -> None:
     revision = status[0]["Status"]["header"]["revision"]
     words = ("endpoint", "hashkv", "--cluster", f"--rev={revision}")
     sums = json.loads(servers.run("n1", *etcdctl, *words).stdout)
-    assert len(sums) == len(NAMES)
+    # A member answers once for each of its networks.
+    assert len({each["HashKV"]["header"]["member_id"] for each in sums}) == len(NAMES), sums
     assert len({each["HashKV"]["hash"] for each in sums}) == 1, sums
