@@ -259,7 +259,8 @@ def why_no_reset(snapshot: Snapshot, group: str, local: LocalGroup) -> str:
         return "the final action of the resource is block"
     if is_cluster_stopped(snapshot) and (_is_owner(snapshot, group) or _stays(snapshot, group)):
         return "the cluster is stopped"
-    if not _is_owner(snapshot, group):
+    # A restarted agent has no session yet. The limits hold until the dead-man timer expires.
+    if not (_is_owner(snapshot, group) or (_stays(snapshot, group) and not is_overdue(snapshot))):
         return ""
     if (pause := pause_on(snapshot, snapshot.me)) is not None:
         return pause_words(pause)

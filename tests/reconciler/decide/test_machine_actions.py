@@ -143,6 +143,19 @@ def test_what_cannot_be_stopped_resets_a_server_without_proof_beyond_every_limit
     assert any(isinstance(effect, ResetSelf) for effect in effects)
 
 
+@pytest.mark.parametrize(
+    ("proofs", "proof_age_s", "resets"),
+    [(["released", "fenced"], 0, False), (["released", "fenced"], 100, True), (["none"], 0, True)],
+)
+def test_a_restarted_agent_keeps_the_limits_of_resets(proofs, proof_age_s, resets) -> None:
+    scene = Scene("n1").group("web", proofs=proofs)
+    scene.own("n1", releasing=True, resets=(WALL - 60,))
+    scene.local("web", Phase.STOPPING, stuck="it does not go")
+    scene.proof_at -= proof_age_s
+    effects = decide_locally(replace(scene.snapshot(), own_session=None)).effects
+    assert any(isinstance(effect, ResetSelf) for effect in effects) is resets
+
+
 def _powers_off(snapshot: Snapshot) -> bool:
     stuck = LocalGroup("web", 1, Phase.STOPPING, stuck="busy", stop_actions=("power-off-server",))
     effects = decide_locally(replace(snapshot, local_groups={"web": stuck})).effects
