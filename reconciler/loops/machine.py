@@ -244,8 +244,10 @@ class MachineActions:
         name, end = (Requester.FINAL_ACTION, state.me), state.clock.now() + LEAVE_S
         request = (OperationKind.UNDRAIN, f"server/{state.me}", name, reason, state.boot_id)
         while not ((now := state.snapshot()) and shares_drain(now)):
-            if await ask(state, *request) or state.clock.now() >= end:
+            if await ask(state, *request):
                 return
+            if state.clock.now() >= end:
+                break
             await state.clock.sleep(_RETRY_S)
         why = f"still marked as shutting down; if that is wrong: clusterctl undrain {state.me}"
         self._suppress(action, why)

@@ -73,7 +73,8 @@ def pause_since(snapshot: Snapshot, groups: Iterable[str], monitor: str) -> Paus
 def shares_drain(snapshot: Snapshot) -> bool:
     """Return whether withdrawing the drain of a final action could end another drain with it."""
     has_shutdown = False
-    for _, stored in sorted(snapshot.operations.items()):
+    # By revision, because an id follows the clock of whoever made the request.
+    for stored in sorted(snapshot.operations.values(), key=lambda one: one.mod_revision):
         one = stored.record
         if one.target != f"server/{snapshot.me}" or one.requester is Requester.FINAL_ACTION:
             continue
@@ -89,8 +90,8 @@ def shares_drain(snapshot: Snapshot) -> bool:
         return is_shutdown(cordon)
     # A coordinator of 0.2.0 or older would end the operator's drain as well.
     deciders = [snapshot.coordinator.record.server] if snapshot.coordinator else snapshot.sessions
-    sessions = filter(None, map(snapshot.sessions.get, deciders))
-    return any(FEATURE not in one.record.features for one in sessions)
+    sessions = map(snapshot.sessions.get, deciders)
+    return any(one is None or FEATURE not in one.record.features for one in sessions)
 
 
 def needs_drill(snapshot: Snapshot, action: str) -> str:

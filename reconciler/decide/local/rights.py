@@ -251,7 +251,7 @@ def why_no_reset(snapshot: Snapshot, group: str, local: LocalGroup) -> str:
     """Explain why this server must not be reset although the group cannot be stopped.
 
     Return "" if the server must be reset. Skipping the reset is safe only while the store shows
-    this server as the group's owner, because no other server starts the group then.
+    this server as the group's owner, or while only a fence can take the group from it.
     """
     if is_instance(group):  # a primary that cannot be stopped also blocks its own group
         return "no other server waits for an instance"

@@ -323,11 +323,24 @@ async def test_a_drained_server_keeps_its_drain_and_its_shutdown(shutdown, featu
         scene.put("sessions", name, stored.record.model_copy(update={"features": features}))
     for number, kind in enumerate(shutdown):
         boot_id = boot("n1") if kind == "drain" else None
-        scene.operation(OperationKind(kind), "server/n1", f"0{number}", boot_id=boot_id)
+        scene.operation(OperationKind(kind), "server/n1", f"0{9 - number}", boot_id=boot_id)
     agent.state.scene = scene.snapshot
     await agent.hand.take("reboot", "it broke")
     assert [one.kind for one in agent.store.written] == asked
     assert ("machine_action_suppressed" in agent.events.names) is ("undrain" not in asked)
+
+
+async def test_a_drain_that_cannot_be_ended_is_reported() -> None:
+    agent = Agent()
+    commit = agent.store.commit
+
+    async def until_drained(transaction: Transaction, **_: float) -> CommitResult:
+        agent.store.away = bool(agent.store.written)
+        return await commit(transaction)
+
+    agent.store.commit = until_drained
+    await agent.hand.take("reboot", "it broke")
+    assert agent.events.names[-2:] == ["store_write_failed", "machine_action_suppressed"]
 
 
 async def test_the_end_of_that_drain_outlasts_an_election() -> None:
