@@ -156,6 +156,16 @@ def test_a_restarted_agent_keeps_the_limits_of_resets(proofs, proof_age_s, reset
     assert any(isinstance(effect, ResetSelf) for effect in effects) is resets
 
 
+@pytest.mark.parametrize("is_fenced", [False, True])
+def test_a_restarted_agent_keeps_maintenance_mode_unless_it_is_fenced(is_fenced: bool) -> None:
+    scene = Scene("n1").group("web").own("n1", releasing=True)
+    scene.put("pauses", "cluster", Pause(target="cluster", for_s=600, until_wall=WALL + 600))
+    scene.local("web", Phase.STOPPING, stuck="it does not go")
+    snapshot = (scene.fenced("n1") if is_fenced else scene).snapshot()
+    effects = decide_locally(replace(snapshot, own_session=None)).effects
+    assert any(isinstance(effect, ResetSelf) for effect in effects) is is_fenced
+
+
 def _powers_off(snapshot: Snapshot) -> bool:
     stuck = LocalGroup("web", 1, Phase.STOPPING, stuck="busy", stop_actions=("power-off-server",))
     effects = decide_locally(replace(snapshot, local_groups={"web": stuck})).effects

@@ -236,7 +236,9 @@ def test_a_plain_stop_that_fails_costs_no_server_while_it_proves_its_ownership()
     scene = stuck().own("n2", epoch=5, releasing=True, wanted=Wanted.OFFLINE)
     assert not resets(scene)
     assert not scene.decide().own_writes  # no release: it may still run
-    assert resets(scene.no_session("n2"))
+    assert not resets(scene.no_session("n2"))  # the agent restarts; only a fence takes the group
+    scene.proof_at -= 100
+    assert resets(scene)
 
 
 def test_a_group_costs_one_server_an_hour() -> None:
@@ -271,6 +273,7 @@ def test_a_group_that_this_agent_never_ran_costs_no_server_even_without_a_sessio
     """A restarted agent checks a released group again, and may be unable to observe it."""
     for unused in (False, True):
         scene = stuck(stuck_untried=True, unused=unused).no_session("n2")
+        scene.proof_at -= 100
         assert resets(scene), "it is not released, so its list of resources may be lost"
         release = Release(group="web", epoch=5, server="n2", boot_id="any")
         assert bool(resets(scene.put("releases", "web", release))) is not unused
