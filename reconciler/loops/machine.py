@@ -154,8 +154,9 @@ class MachineActions:
         if action in IN_ORDER and not self._objection():
             await self._evacuate(reason, leave_until)
         await state.clock.sleep(EVENTS_LEAVE_S)
-        need = await self._lasting_need()
-        if why := self._objection() or need:
+        if why := await self._why_stay():
+            return self._suppress(action, why)
+        if action is MachineAction.POWER_CYCLE and (why := await self._cycle()):
             return self._suppress(action, why)
         if action is MachineAction.STOP_AGENT and self._runs_something():
             return self._suppress(action, "groups are still running on this server")
@@ -163,6 +164,10 @@ class MachineActions:
             return "the server could not be reset"
         self._is_going = True
         return ""
+
+    async def _why_stay(self) -> str:
+        need = await self._lasting_need()
+        return self._objection() or need
 
     def _suppress(self, action: MachineAction, why: str) -> str:
         self._state.events.emit("machine_action_suppressed", action=action.value, reason=why)
@@ -275,8 +280,6 @@ class MachineActions:
             if action is MachineAction.CRASH:
                 await machine.crash(reason)
                 return True
-            if action is MachineAction.POWER_CYCLE:
-                await self._cycle()
         except ResetRefused as error:
             state.events.emit("machine_reset_refused", reason=reason, error=str(error))
         state.events.emit("machine_reset", reason=reason)
@@ -287,8 +290,11 @@ class MachineActions:
             return False
         return True
 
-    async def _cycle(self) -> None:
-        """Power-cycle this server with its own fence devices, using the first one that works."""
+    async def _cycle(self) -> str:
+        """Power-cycle this server with its own fence devices, using the first one that works.
+
+        A device can take long to fail. Return why the server must stay after that; "" if it goes.
+        """
         specs, snapshot = self._state.specs, self._state.snapshot()
         whose = known(snapshot, self._state.me) if snapshot else Known()
         server = specs.servers.get(self._state.me) if specs else None
@@ -300,4 +306,7 @@ class MachineActions:
             except FenceError as error:
                 self._state.events.emit("power_cycle_failed", error=str(error))
             else:
-                return
+                break
+            if why := await self._why_stay():
+                return why
+        return ""

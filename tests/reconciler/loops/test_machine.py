@@ -228,6 +228,14 @@ async def test_a_power_cycle_goes_through_the_servers_own_device(works: bool) ->
     assert agent.machine.told == ["reset"], "still here: it did not work"
 
 
+async def test_a_server_stays_if_another_one_is_lost_while_its_device_fails() -> None:
+    agent, lost = Agent("reset"), Scene().no_session("n2").silence("n2")
+    agent.power.works = False
+    agent.state.scene = lambda: lost.snapshot() if agent.power.cycles else Scene().snapshot()
+    await agent.hand.take("power-cycle", "it broke")
+    assert (agent.power.cycles, agent.machine.told, withdraws(agent)) == (1, [], True)
+
+
 @pytest.mark.parametrize(("reads_guid", "used"), [(True, (1, "board-n1")), (False, (0, None))])
 async def test_a_power_cycle_spares_the_server_that_the_device_really_belongs_to(
     reads_guid: bool, used: tuple[int, str | None], monkeypatch: pytest.MonkeyPatch
@@ -537,7 +545,9 @@ async def test_an_action_that_is_withdrawn_during_its_announcement_moves_no_grou
     assert (agent.machine.told, agent.store.written) == ([], [])
 
 
-async def test_the_action_of_an_edited_monitor_follows_the_withdrawn_one() -> None:
+@pytest.mark.parametrize(("earlier", "told"), [(0, ["crash"]), (20, [])])
+async def test_the_action_of_an_edited_monitor_follows_the_withdrawn_one(earlier, told) -> None:
+    """Unless the limit of final actions has been reached meanwhile."""
     agent, later = Agent("crash"), []
 
     def is_edited() -> bool:
@@ -550,5 +560,7 @@ async def test_the_action_of_an_edited_monitor_follows_the_withdrawn_one() -> No
         await asyncio.sleep(0)  # the old monitor is cancelled first
         await agent.hand.take("crash", "it is still broken")
 
+    past = (PastAction("crash", "", WALL),) * earlier
+    agent.state.scene = lambda: replace(Scene().snapshot(), machine_actions=past)
     await cancel_reboot(agent, is_edited)
-    assert agent.machine.told == ["crash"]
+    assert agent.machine.told == told
