@@ -104,6 +104,8 @@ def bind(plan: MirrorPlan, *, may_fill: bool = True) -> Binding:
         binding = replace(binding, held=f"{secrets.randbits(60) << 4:016X}")
     if binding.held:
         refuse_unfit(plan)
+    if binding.metadata != plan.metadata or (not is_used(binding) and holds(plan.data)):
+        _rule_out_downgrade(plan)
     save(binding)
     if plan.engine == "own" and _is_written(binding.metadata):
         _rename(binding.metadata, plan.name)
@@ -111,6 +113,16 @@ def bind(plan: MirrorPlan, *, may_fill: bool = True) -> Binding:
         binding.seal.unlink()
         _sync(binding.seal.parent)
     return binding
+
+
+def _rule_out_downgrade(plan: MirrorPlan) -> None:
+    """Leave a marker for the package's `prerm`, which then refuses versions up to 0.2.0.
+
+    They find metadata by the mirror's name, and take a disk without metadata for a blank one.
+    """
+    with suppress(OSError):  # a full system disk must not prevent a failover
+        Path(STATE_DIRECTORY).mkdir(parents=True, exist_ok=True, mode=0o700)
+        state_file(f"{plan.name}.no-downgrade").touch(mode=0o600)
 
 
 def retire_unbound(in_use: Container[str]) -> None:

@@ -1,5 +1,6 @@
 """Commands of a page, typed as the page has them on the servers of installed_servers.py."""
 
+import json
 import re
 from pathlib import Path
 
@@ -138,6 +139,28 @@ def drill_pair(walk: Walk) -> None:
         walk.on(peer, f"clusterctl drain {name}")
         walk.on(peer, f"clusterctl fence drill {name} --yes-i-mean {name}")
         walk.on(peer, f"clusterctl undrain {name}")
+
+
+def pair_state(walk: Walk) -> str:
+    done = walk.servers.run("n1", "clusterctl", "status", "-o", "json", check=False)
+    return (json.loads(done.stdout or "{}").get("pair") or {}).get("state", "")
+
+
+def make_pair(walk: Walk) -> None:
+    (init,) = [line for _, line in walk.lines if "cluster init" in line]
+    walk("n1", init)
+    join = "clusterctl cluster join - --server n2 --address 10.77.1.12 --address 10.77.2.12"
+    walk("n2", join, walk("n1", "clusterctl cluster token"))
+    for name in ("n1", "n2"):
+        walk.servers.put(name, "/etc/clusterctl/secrets/bmc", f"{BMC_PASSWORD}\n")
+    (specs,) = re.findall(r"^```yaml\n(.*?)^```", INSTALL, flags=re.MULTILINE | re.DOTALL)
+    walk.servers.put("n1", "/root/cluster.yaml", specs.rpartition("---\n")[0])
+    walk("n1", "clusterctl apply cluster.yaml")
+    drill_pair(walk)
+    eventually(lambda: pair_state(walk) == "protected", "the pair is protected", 180.0)
+    web = "/usr/share/doc/clusterctl/examples/01-web/web.yaml"
+    walk.on("n1", f"sed 's/n1, n2, n3/n1, n2/' {web} >web.yaml; clusterctl apply web.yaml")
+    eventually(lambda: answer(walk.servers) == "n1", "n1 answers the client", 180.0)
 
 
 def first_group(walk: Walk) -> None:

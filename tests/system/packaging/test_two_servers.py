@@ -1,15 +1,13 @@
 """The package's own units for a pair's spare and for a witness, on servers that boot systemd."""
 
-import json
-import re
 from pathlib import Path
 
 import pytest
 
-from tests.system.packaging.installed_servers import BMC_PASSWORD, InstalledServers, missing
+from tests.system.packaging.installed_servers import InstalledServers, missing
 from tests.system.packaging.installed_servers import eventually as wait_until
 from tests.system.packaging.installed_setup import servers as servers
-from tests.system.packaging.page_walk import INSTALL, Walk, answer, drill_pair, healthy, install
+from tests.system.packaging.page_walk import Walk, answer, healthy, install, make_pair, pair_state
 
 pytestmark = [
     pytest.mark.integration,
@@ -18,34 +16,11 @@ pytestmark = [
     pytest.mark.timeout(1800),
 ]
 
-PAIR = ("n1", "n2")
 WITNESS_UNITS = " ".join(f"clusterctl-witness-{unit}@demo" for unit in ("etcd", "agent", "keys"))
 
 
 def eventually(condition, what: str) -> None:
     wait_until(condition, what, 180.0)
-
-
-def pair_state(walk: Walk) -> str:
-    done = walk.servers.run("n1", "clusterctl", "status", "-o", "json", check=False)
-    return (json.loads(done.stdout or "{}").get("pair") or {}).get("state", "")
-
-
-def make_pair(walk: Walk) -> None:
-    (init,) = [line for _, line in walk.lines if "cluster init" in line]
-    walk("n1", init)
-    join = "clusterctl cluster join - --server n2 --address 10.77.1.12 --address 10.77.2.12"
-    walk("n2", join, walk("n1", "clusterctl cluster token"))
-    for name in PAIR:
-        walk.servers.put(name, "/etc/clusterctl/secrets/bmc", f"{BMC_PASSWORD}\n")
-    (specs,) = re.findall(r"^```yaml\n(.*?)^```", INSTALL, flags=re.MULTILINE | re.DOTALL)
-    walk.servers.put("n1", "/root/cluster.yaml", specs.rpartition("---\n")[0])
-    walk("n1", "clusterctl apply cluster.yaml")
-    drill_pair(walk)
-    eventually(lambda: pair_state(walk) == "protected", "the pair is protected")
-    web = "/usr/share/doc/clusterctl/examples/01-web/web.yaml"
-    walk.on("n1", f"sed 's/n1, n2, n3/n1, n2/' {web} >web.yaml; clusterctl apply web.yaml")
-    eventually(lambda: answer(walk.servers) == "n1", "n1 answers the client")
 
 
 def survives(walk: Walk, owner: str, survivor: str) -> None:

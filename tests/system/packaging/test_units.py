@@ -3,7 +3,6 @@ agent tells systemd."""
 
 import os
 import re
-import shutil
 import socket
 import subprocess
 from pathlib import Path
@@ -13,10 +12,9 @@ import pytest
 from clusterctl.bootstrap import units
 from clusterctl.bootstrap.witness_machine import units_of
 from clusterctl.host.layout import BootstrapError, Layout
-from reconciler.adapters.linux.local_state import FileLocalState
 from reconciler.adapters.linux.notify import READY, notify
-from reconciler.decide.snapshot import KnownStore
 from reconciler.spare import SparePaths
+from tests.system.packaging.maintainer_scripts import script_below
 
 UNITS = Path(__file__).parents[3] / "packaging/systemd"
 SYSTEMCTL = """#!/bin/sh
@@ -123,8 +121,7 @@ def run_script(name: str, root: Path, *arguments: str) -> None:
     """Run a script of the package with its paths moved below `root`."""
     (root / "run/systemd/system").mkdir(parents=True)
     (root / "opt/clusterctl/lib").mkdir(parents=True)
-    text = (UNITS.parent / "deb" / name).read_text()
-    script = re.sub(r"(?<![\w/])/(?=(run|opt|var)/)", f"{root}/", text)
+    script = "alias dpkg-divert=true\n" + script_below(root, name)
     subprocess.run(["sh", "-c", script, name, *arguments], check=True, timeout=60)
 
 
@@ -144,28 +141,6 @@ def test_a_removal_stops_the_spare_and_its_trigger(systemctl: Path) -> None:
     log = write(systemctl)
     run_script("prerm", systemctl, "remove")
     assert f"stop {units.SPARE_PATH} {units.SPARE}" in log.read_text().splitlines()
-
-
-@pytest.mark.skipif(not shutil.which("dpkg"), reason="needs dpkg to compare versions")
-@pytest.mark.parametrize(
-    ("version", "released", "warns"),
-    [
-        ("0.2.0", {"web/ip": "n1"}, True),
-        ("0.2.0", {}, False),
-        ("0.3.0~dev0", {"web/ip": "n1"}, False),
-    ],
-)
-def test_a_downgrade_warns_of_a_released_group(
-    tmp_path: Path,
-    capfd: pytest.CaptureFixture[str],
-    version: str,
-    released: dict[str, str],
-    warns: bool,
-) -> None:
-    state = FileLocalState(tmp_path / "var/lib/clusterctl", tmp_path / "latest")
-    state.remember_store(KnownStore("id", 1, 1, released))
-    run_script("prerm", tmp_path, "upgrade", version)
-    assert ("a group is released" in capfd.readouterr().err) is warns
 
 
 def test_services_outlive_the_agents_unit() -> None:

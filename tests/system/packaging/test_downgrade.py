@@ -1,0 +1,164 @@
+"""An unsafe downgrade is refused. The real dpkg installs small packages below a folder; today's has
+the real maintainer scripts. test_released_packages.py does the same with whole packages."""
+
+import os
+import shutil
+import subprocess
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from reconciler.adapters.linux import mirror_bindings
+from reconciler.adapters.linux.local_state import FileLocalState
+from reconciler.adapters.linux.pair_files import LinuxPairFiles
+from reconciler.decide.snapshot import KnownStore
+from tests.reconciler.mirror.bindings_setup import plan, write_metadata
+from tests.system.packaging.maintainer_scripts import script_below
+
+pytestmark = pytest.mark.skipif(not shutil.which("dpkg-divert"), reason="needs dpkg")
+
+OLD, NEW, NEXT = "0.1.0", "0.3.0~dev0", "0.3.1"
+CONTROL = (
+    "Package: clusterctl\nVersion: {}\nArchitecture: all\nMaintainer: none\nDescription: test\n"
+)
+
+
+@dataclass
+class Machine:
+    root: Path
+
+    @property
+    def state(self) -> Path:
+        return self.root / "var/lib/clusterctl"
+
+    @property
+    def version(self) -> str:
+        return (self.root / "opt/clusterctl/version").read_text()
+
+    def dpkg(self, *words: str | Path) -> subprocess.CompletedProcess[str]:
+        options = f"--root={self.root}", f"--log={self.root}/log"
+        argv = ["dpkg", *options, "--force-script-chrootless,not-root,bad-path", *words]
+        environment = os.environ | {"LC_ALL": "C"}
+        return subprocess.run(
+            argv, env=environment, capture_output=True, text=True, timeout=120, check=False
+        )
+
+    def install(self, version: str, python: str = "3.11") -> subprocess.CompletedProcess[str]:
+        stage = self.root.with_name(f"{version}-{python}")
+        about = f"lib/python{python}/site-packages/clusterctl-{version}.dist-info/METADATA"
+        files = {f"opt/clusterctl/{name}": version for name in ("version", about)}
+        files["DEBIAN/control"] = CONTROL.format(version)
+        for script in ("prerm", "postrm"):
+            files[f"DEBIAN/{script}"] = (
+                "#!/bin/sh\n" if version == OLD else script_below(self.root, script)
+            )
+        for name, text in files.items():
+            (stage / name).parent.mkdir(parents=True, exist_ok=True)
+            (stage / name).write_text(text)
+            (stage / name).chmod(0o755)
+        (stage / "DEBIAN").chmod(0o755)
+        subprocess.run(["dpkg-deb", "--build", stage], capture_output=True, timeout=120, check=True)
+        return self.dpkg("--install", f"{stage}.deb")
+
+    def release(self, resources: dict[str, str]) -> None:
+        files = FileLocalState(self.state, self.root / "run/clusterctl")
+        files.remember_store(KnownStore("id", 1, 1, resources))
+
+
+@pytest.fixture
+def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
+    made = Machine(tmp_path / "root")
+    for name in ("info", "updates"):
+        (made.root / "var/lib/dpkg" / name).mkdir(parents=True)
+    monkeypatch.setattr(mirror_bindings, "STATE_DIRECTORY", str(made.state / "mirrors"))
+    assert made.install(NEW).returncode == 0
+    made.release({})
+    return made
+
+
+def release_a_group(machine: Machine) -> None:
+    machine.release({"web/ip": "n1"})
+
+
+def hold_the_vote(machine: Machine) -> None:
+    holder = LinuxPairFiles(machine.state, machine.root / "run/clusterctl").holder_path
+    holder.parent.mkdir()
+    holder.touch()
+
+
+def make_a_mirror(machine: Machine) -> None:
+    (machine.root / "one").touch()
+    write_metadata(mirror_bindings.bind(plan(machine.root)).metadata, "a")
+
+
+def rename_a_mirror(machine: Machine) -> None:
+    make_a_mirror(machine)
+    mirror_bindings.bind(plan(machine.root, "b"))
+
+
+def replace_a_disk(machine: Machine) -> None:
+    make_a_mirror(machine)
+    mirror_bindings.bind(plan(machine.root, "a", "two"))
+
+
+def mirror_existing_data(machine: Machine) -> None:
+    (machine.root / "one").write_text("precious" * 512)
+    mirror_bindings.bind(plan(machine.root))
+
+
+@pytest.mark.parametrize(
+    ("event", "advice"),
+    [
+        (release_a_group, "clusterctl adopt"),
+        (hold_the_vote, "cluster pair --off"),
+        (rename_a_mirror, "b.no-downgrade"),
+        (replace_a_disk, "a.no-downgrade"),
+        (mirror_existing_data, "a.no-downgrade"),
+    ],
+)
+def test_an_unsafe_downgrade_changes_nothing(
+    machine: Machine, event: Callable[[Machine], None], advice: str
+) -> None:
+    event(machine)
+    done = machine.install(OLD)
+    assert (done.returncode, machine.version) == (1, NEW)
+    assert advice in done.stderr
+    assert "Status: install ok installed" in machine.dpkg("--status", "clusterctl").stdout
+
+
+def test_the_first_release_is_refused_as_built_on_debian_13(machine: Machine) -> None:
+    release_a_group(machine)
+    assert (machine.install(OLD, python="3.13").returncode, machine.version) == (1, NEW)
+
+
+def test_an_ordinary_mirror_allows_the_downgrade(machine: Machine) -> None:
+    make_a_mirror(machine)
+    (machine.root / "one").write_text("precious" * 512)
+    mirror_bindings.bind(plan(machine.root))
+    assert (machine.install(OLD).returncode, machine.version) == (0, OLD)
+
+
+def test_an_adoption_allows_the_downgrade_again(machine: Machine) -> None:
+    release_a_group(machine)
+    assert machine.install(OLD).returncode == 1
+    machine.release({})
+    assert (machine.install(OLD).returncode, machine.version) == (0, OLD)
+
+
+def test_later_versions_are_not_refused(machine: Machine) -> None:
+    release_a_group(machine)
+    assert machine.install(OLD).returncode == 1
+    for version in (NEXT, NEW):
+        done = machine.install(version)
+        assert (done.returncode, machine.version, "refuse" in done.stderr) == (0, version, False)
+
+
+def test_the_refusal_outlasts_a_removal_but_not_a_purge(machine: Machine) -> None:
+    release_a_group(machine)
+    assert machine.dpkg("--remove", "clusterctl").returncode == 0
+    assert "clusterctl-refuses-this-downgrade" in machine.install(OLD).stderr
+    assert not (machine.root / "opt/clusterctl/version").exists()
+    assert machine.dpkg("--purge", "clusterctl").returncode == 0
+    assert (machine.install(OLD).returncode, machine.version) == (0, OLD)
