@@ -14,7 +14,14 @@ from reconciler.decide.actions import ActOnMachine, Effect, ForgetMachineActions
 from reconciler.decide.fencing.drills import drilled_levels
 from reconciler.decide.keys import Keys
 from reconciler.decide.ownership.final_actions import failure_limit, reached_before
-from reconciler.decide.records import CauseCode, OperationKind, OperationPhase, Requester, Wanted
+from reconciler.decide.records import (
+    CauseCode,
+    Operation,
+    OperationKind,
+    OperationPhase,
+    Requester,
+    Wanted,
+)
 from reconciler.decide.records.maintenance import Pause, pause_words
 from reconciler.decide.records.surveys import FEATURE
 from reconciler.decide.servers.cluster_stop import is_cluster_stopped
@@ -72,17 +79,19 @@ def pause_since(snapshot: Snapshot, groups: Iterable[str], monitor: str) -> Paus
 
 def shares_drain(snapshot: Snapshot) -> bool:
     """Return whether withdrawing the drain of a final action could end another drain with it."""
-    has_shutdown = False
+    shutdown: Operation | None = None
     # By revision, because an id follows the clock of whoever made the request.
     for stored in sorted(snapshot.operations.values(), key=lambda one: one.mod_revision):
         one = stored.record
         if one.target != f"server/{snapshot.me}" or one.requester is Requester.FINAL_ACTION:
             continue
         if one.kind is OperationKind.DRAIN and one.boot_id == snapshot.boot_id:
-            has_shutdown = True
+            shutdown = one
         elif one.kind is OperationKind.UNDRAIN and one.phase is not OperationPhase.FAILED:
-            has_shutdown = False
-    if has_shutdown:
+            # An undrain that has begun is older than a drain that has not, whatever its revision.
+            is_older = shutdown is not None and _is_pending(shutdown) and not _is_pending(one)
+            shutdown = shutdown if is_older else None
+    if shutdown is not None:
         return True
     if (cordon := cordon_of(snapshot, snapshot.me)) is None:
         return False
@@ -92,6 +101,10 @@ def shares_drain(snapshot: Snapshot) -> bool:
     deciders = [snapshot.coordinator.record.server] if snapshot.coordinator else snapshot.sessions
     sessions = map(snapshot.sessions.get, deciders)
     return any(one is None or FEATURE not in one.record.features for one in sessions)
+
+
+def _is_pending(operation: Operation) -> bool:
+    return operation.phase is OperationPhase.PENDING
 
 
 def needs_drill(snapshot: Snapshot, action: str) -> str:

@@ -7,7 +7,12 @@ import pytest
 
 from reconciler.decide.actions import ActOnMachine, ForgetMachineActions, ResetSelf
 from reconciler.decide.decide import decide_locally
-from reconciler.decide.local.machine_actions import limit_reached, machine_obstacle, plan_machine
+from reconciler.decide.local.machine_actions import (
+    limit_reached,
+    machine_obstacle,
+    plan_machine,
+    shares_drain,
+)
 from reconciler.decide.records import OperationKind, OperationPhase, Phase, Proof, Verdict
 from reconciler.decide.records.maintenance import Pause, pause_name, pause_words
 from reconciler.decide.snapshot import LocalGroup, PastAction, Snapshot
@@ -164,6 +169,23 @@ def test_a_restarted_agent_keeps_maintenance_mode_unless_it_is_fenced(is_fenced:
     snapshot = (scene.fenced("n1") if is_fenced else scene).snapshot()
     effects = decide_locally(replace(snapshot, own_session=None)).effects
     assert any(isinstance(effect, ResetSelf) for effect in effects) is is_fenced
+
+
+def test_an_undrain_that_ends_late_hides_no_shutdown() -> None:
+    scene = Scene("n1")
+    scene.operation(OperationKind.DRAIN, "server/n1", "02", boot_id=boot("n1"))
+    scene.operation(OperationKind.UNDRAIN, "server/n1", "01", phase=OperationPhase.DONE)
+    assert shares_drain(scene.snapshot())
+
+
+def test_a_coordinator_without_a_known_session_may_be_an_old_one() -> None:
+    scene = Scene("n1").cordon("n1")
+    sessions = {
+        name: replace(one, record=one.record.model_copy(update={"features": ("adoption",)}))
+        for name, one in scene.snapshot().sessions.items()
+    }
+    assert not shares_drain(replace(scene.snapshot(), sessions=sessions))
+    assert shares_drain(replace(scene.snapshot(), sessions={}))
 
 
 def _powers_off(snapshot: Snapshot) -> bool:
