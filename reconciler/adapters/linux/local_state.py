@@ -93,6 +93,9 @@ class FileLocalState:
                 raise
             with suppress(OSError):
                 write_json(self._latest_store_path, asdict(known))
+        else:
+            with suppress(OSError):  # the package's prerm reads both files
+                self._latest_store_path.unlink(missing_ok=True)
 
     def machine_actions(self) -> tuple[PastAction, ...]:
         """Return the saved history of actions on this machine, such as reboots.

@@ -100,11 +100,12 @@ def bind(plan: MirrorPlan, *, may_fill: bool = True) -> Binding:
         binding = replace(binding, held="", identity=identity)
     if identity.medium != binding.identity.medium and not is_absent:
         binding = replace(binding, identity=identity)
+    takes_over = not is_used(binding) and bool(holds(plan.data))
     if plan.engine == "drbd" and not is_used(binding) and _must_be_held(plan, may_fill):
         binding = replace(binding, held=f"{secrets.randbits(60) << 4:016X}")
     if binding.held:
         refuse_unfit(plan)
-    if binding.metadata != plan.metadata or (not is_used(binding) and holds(plan.data)):
+    if takes_over or binding.metadata != plan.metadata:
         _rule_out_downgrade(plan)
     save(binding)
     if plan.engine == "own" and _is_written(binding.metadata):

@@ -5,7 +5,7 @@ from pathlib import Path
 
 SCRIPTS = Path(__file__).parents[3] / "packaging/deb"
 # Paths in dpkg's database stay as they are: it resolves them below its own root.
-_ON_DISK = re.compile(r"(?<![\w/])/(?=(run|opt|var)/)(?!\S*dist-info)")
+_ON_DISK = re.compile(r"(?<![\w/])/(?=(run|opt|var|etc)/)(?!\S*dist-info)")
 
 
 def script_below(root: Path, name: str) -> str:

@@ -1,12 +1,14 @@
 """An unsafe downgrade is refused. The real dpkg installs small packages below a folder; today's has
 the real maintainer scripts. test_released_packages.py does the same with whole packages."""
 
+import errno
 import os
 import shutil
 import subprocess
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -46,11 +48,15 @@ class Machine:
         )
 
     def install(self, version: str, python: str = "3.11") -> subprocess.CompletedProcess[str]:
+        return self.dpkg("--install", self.package(version, python))
+
+    def package(self, version: str, python: str = "3.11") -> str:
         stage = self.root.with_name(f"{version}-{python}")
         about = f"lib/python{python}/site-packages/clusterctl-{version}.dist-info/METADATA"
         files = {f"opt/clusterctl/{name}": version for name in ("version", about)}
+        files["opt/clusterctl/pyvenv.cfg"] = ""
         files["DEBIAN/control"] = CONTROL.format(version)
-        for script in ("prerm", "postrm"):
+        for script in ("postinst", "prerm", "postrm"):
             files[f"DEBIAN/{script}"] = (
                 "#!/bin/sh\n" if version == OLD else script_below(self.root, script)
             )
@@ -60,7 +66,7 @@ class Machine:
             (stage / name).chmod(0o755)
         (stage / "DEBIAN").chmod(0o755)
         subprocess.run(["dpkg-deb", "--build", stage], capture_output=True, timeout=120, check=True)
-        return self.dpkg("--install", f"{stage}.deb")
+        return f"{stage}.deb"
 
     def release(self, resources: dict[str, str]) -> None:
         files = FileLocalState(self.state, self.root / "run/clusterctl")
@@ -103,15 +109,32 @@ def replace_a_disk(machine: Machine) -> None:
     mirror_bindings.bind(plan(machine.root, "a", "two"))
 
 
-def mirror_existing_data(machine: Machine) -> None:
+def mirror_existing_data(machine: Machine, engine: str = "own") -> None:
     (machine.root / "one").write_text("precious" * 512)
-    mirror_bindings.bind(plan(machine.root))
+    mirror_bindings.bind(replace(plan(machine.root), engine=engine))
+
+
+def mirror_it_with_drbd(machine: Machine) -> None:
+    mirror_existing_data(machine, "drbd")
+
+
+def release_with_a_full_disk(machine: Machine) -> None:
+    full = OSError(errno.ENOSPC, "full")
+    with patch("reconciler.adapters.linux.local_state._write_durably", side_effect=full):
+        release_a_group(machine)
+
+
+def become_a_witness(machine: Machine) -> None:
+    (machine.root / "etc/clusterctl-witness/demo").mkdir(parents=True)
 
 
 @pytest.mark.parametrize(
     ("event", "advice"),
     [
         (release_a_group, "clusterctl adopt"),
+        (release_with_a_full_disk, "clusterctl adopt"),
+        (become_a_witness, "cannot run a witness"),
+        (mirror_it_with_drbd, "a.no-downgrade"),
         (hold_the_vote, "cluster pair --off"),
         (rename_a_mirror, "b.no-downgrade"),
         (replace_a_disk, "a.no-downgrade"),
@@ -140,10 +163,24 @@ def test_an_ordinary_mirror_allows_the_downgrade(machine: Machine) -> None:
     assert (machine.install(OLD).returncode, machine.version) == (0, OLD)
 
 
-def test_an_adoption_allows_the_downgrade_again(machine: Machine) -> None:
-    release_a_group(machine)
+@pytest.mark.parametrize("release", [release_a_group, release_with_a_full_disk])
+def test_an_adoption_allows_the_downgrade_again(
+    machine: Machine, release: Callable[[Machine], None]
+) -> None:
+    release(machine)
     assert machine.install(OLD).returncode == 1
     machine.release({})
+    assert (machine.install(OLD).returncode, machine.version) == (0, OLD)
+
+
+def test_an_interrupted_upgrade_lifts_no_refusal(machine: Machine) -> None:
+    release_a_group(machine)
+    assert machine.dpkg("--unpack", machine.package(NEXT)).returncode == 0
+    assert (machine.install(OLD).returncode, machine.version) == (1, NEXT)
+
+
+def test_a_safe_removal_leaves_no_refusal(machine: Machine) -> None:
+    assert machine.dpkg("--remove", "clusterctl").returncode == 0
     assert (machine.install(OLD).returncode, machine.version) == (0, OLD)
 
 
