@@ -76,7 +76,8 @@ def test_a_released_group_rules_out_a_downgrade(
     install(walk, package)
     make_cluster(walk)
     first_group(walk)
-    walk.on("n1", "clusterctl delete resource/web-server --yes")  # it cannot be released
+    walk.on("n1", "clusterctl stop resource/web-server")  # its type cannot be released
+    walk.on("n1", "clusterctl delete resource/web-server --yes")
     eventually(lambda: (answer(servers), healthy(walk)) == ("", "ok"), "only the address is left")
     walk.on("n1", "clusterctl release web")
     knows = ("grep", "-q", "web/", "/var/lib/clusterctl/store.json")
