@@ -72,6 +72,7 @@ from reconciler.decide.records import (
     Phase,
     Verdict,
 )
+from reconciler.decide.roles.unchecked import marks_as_bystander
 from reconciler.decide.servers.agent_hold import end_of_holds
 from reconciler.decide.servers.drain import end_of_cordons
 from reconciler.decide.servers.membership import (
@@ -137,12 +138,15 @@ def decide_in_steps(snapshot: Snapshot, settled: Settled | None = None) -> Steps
     mine = role(snapshot)
     if unreadable(snapshot, keys.coordinator, keys.fence_slot) is not None:
         mine = Role.NONE  # a newer coordinator may exist, or be fencing us
-    if doubt(snapshot) is not None or is_unchecked(snapshot):
+    is_trusted = doubt(snapshot) is None and not is_unchecked(snapshot)
+    if not is_trusted:
         mine = Role.NONE
     fencing = plan_fencing(snapshot, keys, mine, cold=barrier_reason(snapshot) is not None)
     local = plan_local(snapshot, keys)
     reports = own_identity(snapshot, keys) + own_preparations(snapshot, keys)
     reports += own_promise(snapshot, keys) + own_departure(snapshot, keys)
+    if is_trusted and mine in (Role.NONE, Role.DEPUTY):
+        reports += marks_as_bystander(snapshot, keys)
     base = Decision(
         own_writes=local.releases + claims(snapshot, keys) + reports,
         effects=fencing.effects + local.effects + follow_up(snapshot),

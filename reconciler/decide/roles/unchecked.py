@@ -1,6 +1,6 @@
 """Tracks the servers on which a promotion by hand in maintenance mode may have gone unnoticed.
 
-A server whose agent is down cannot report one. So the coordinator marks every server but the owner
+A server whose agent is down cannot report one. So the other agents mark every server but the owner
 for as long as the group is paused. Afterwards, each server ends its mark with a monitor action, and
 an owner that is still the primary ends all marks. No replica is promoted while another server has
 one.
@@ -13,7 +13,7 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.records.agent_metadata import CRASHED, UNCHECKED, Attributes
 from reconciler.decide.roles import instances
 from reconciler.decide.servers.expiry import expires_at
-from reconciler.decide.servers.membership import Standing, standing, unreadable
+from reconciler.decide.servers.membership import Standing, session_proven, standing, unreadable
 from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.snapshot import Snapshot
@@ -82,7 +82,7 @@ def unchecked_words(server: str) -> str:
 
 
 def plan_marks(snapshot: Snapshot, keys: Keys) -> Iterator[Write]:
-    """Return the coordinator's writes that mark the servers of paused groups."""
+    """Return the writes that mark the servers of paused groups."""
     due: dict[str, dict[str, str]] = {}
     for group, cloned in sorted(snapshot.specs.cloned.items()):
         if cloned.one_primary and pause_of_group(snapshot, group) is not None:
@@ -94,6 +94,14 @@ def plan_marks(snapshot: Snapshot, keys: Keys) -> Iterator[Write]:
             known = stored.record if stored else Attributes()
             record = known.model_copy(update={"kept": {**known.kept, **marks}})
             yield Write(key, record, stored.mod_revision if stored else 0)
+
+
+def marks_as_bystander(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
+    """Return the same writes for an agent that is not the coordinator.
+
+    A dead coordinator keeps its role until its lease expires, and a pause can end before that.
+    """
+    return tuple(plan_marks(snapshot, keys)) if session_proven(snapshot) else ()
 
 
 def _to_mark(snapshot: Snapshot, group: str) -> list[str]:

@@ -20,6 +20,7 @@ from tests.simulation.roles.steps import (
     until_told,
 )
 from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import until
 from tests.support.simulator.scenarios import ask, expect
 from tests.support.simulator.world import Running
 
@@ -686,8 +687,24 @@ async def owner_is_promoted_again_before_its_deadline(cluster: SimCluster) -> No
     await until_told(cluster, "n1 may have been promoted by hand")
 
 
+async def pause_ends_before_its_dead_coordinator_is_replaced(cluster: SimCluster) -> None:
+    await begin(cluster)
+    if (holder := cluster.coordinator() or "") != "n1":
+        await succeed(cluster, OperationKind.MOVE, to=holder)
+    pause = await _pause_now(cluster)
+    cluster.world.hosts[holder].bmc = "dead"
+    cluster.set_power(holder, False)
+    await until(cluster, cluster.world.paths.has_leader, "the store has a leader")
+    await asyncio.sleep(0.4)
+    _boot_without_an_agent(cluster, holder)
+    promote_by_hand(cluster, holder)
+    cluster.remove(pause)
+    await stays(cluster, lambda: roles(cluster), "every role", 90.0)
+
+
 WATCHED = replace(ROLES, promises=True, watchdog_s=10.0)
 STORIES = (
+    (pause_ends_before_its_dead_coordinator_is_replaced, WATCHED),
     (owner_is_promoted_again_before_its_deadline, WATCHED),
     (fenced_server_is_promoted_without_its_agent, ROLES),
     (fenced_owner_is_promoted_without_its_agent, ROLES),

@@ -176,6 +176,12 @@ def no_probe_in_a_pause(patch: Patch) -> None:
 def no_wait_for_an_absent_agent(patch: Patch) -> None:
     """After maintenance mode, no replica is promoted while a server's agent has not checked."""
     patch.setattr("reconciler.decide.maintenance.plan.plan_marks", lambda *_: ())
+    patch.setattr(unchecked, "plan_marks", lambda *_: ())
+
+
+def no_marks_without_a_coordinator(patch: Patch) -> None:
+    """That holds even if the coordinator was dead until maintenance mode ended."""
+    patch.setattr("reconciler.decide.decide.marks_as_bystander", lambda *_: ())
 
 
 def no_doubt_of_a_fenced_server(patch: Patch) -> None:
@@ -219,6 +225,11 @@ GUARDS = (
     (no_end_of_a_stale_mark, by_hand.rival_in_a_pause_does_not_win_by_a_crash, ROLES),
     (no_probe_in_a_pause, by_hand.second_new_primary_was_rebooted, ROLES),
     (no_wait_for_an_absent_agent, by_hand.switch_to_a_server_whose_agent_hangs, ROLES),
+    (
+        no_marks_without_a_coordinator,
+        by_hand.pause_ends_before_its_dead_coordinator_is_replaced,
+        by_hand.WATCHED,
+    ),
     (no_doubt_of_a_fenced_server, by_hand.fenced_server_is_promoted_without_its_agent, ROLES),
     (
         no_doubt_of_an_expiring_owner,
