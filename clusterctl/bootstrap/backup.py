@@ -100,7 +100,8 @@ def belongs(keys: Keys, key: str) -> bool:
     trusted to say which server owns a group, or which copy of a mirror is complete. Some mirror
     records are kept nevertheless, because only they show that a mirror has been in use and which
     operator consents were already used. So is what tells whose fence device is whose, because a
-    server may have to be fenced before its neighbours have reported again.
+    server may have to be fenced before its neighbours have reported again. So are the mirrors'
+    checkpoints, which reveal a server that returns from an older snapshot.
     """
     path = keys.parse(key)
     return (
@@ -108,6 +109,7 @@ def belongs(keys: Keys, key: str) -> bool:
         or path[:2] in (("run", "groups"), ("run", "mirrors"), ("run", "consents"))
         or path[:2] == ("run", "identities")
         or path in (("run", "store"), ("run", "spare"))
+        or (path[0], *path[2:]) == ("status", "checkpoints")
         or path[0] == "config"
         or (path[0] == "tokens" and path[1].startswith("server-"))
     )

@@ -3,6 +3,7 @@
 `adapters.linux.mirror_checkpoints` explains what they detect.
 """
 
+from collections.abc import Mapping
 from contextlib import suppress
 
 from reconciler.decide.records.mirror_status import MirrorCheckpoints
@@ -15,6 +16,7 @@ from reconciler.ports.store import Put, StoreError, Transaction, Unchanged
 
 INTERVAL_S = 5.0
 RETRY_S = 0.2
+READ_TIMEOUT_S = 10.0
 MAX_KEPT = 1024
 """Checkpoints of deleted mirrors are kept, because their disks may return."""
 
@@ -27,6 +29,22 @@ class MirrorCheckpointLoop:
         self._revision: int | None = None  # None: the stored record is unknown
         self._counts: dict[str, int] = {}
         self._session = ""
+        mirrors.use_checkpoint_reader(self._read)
+
+    async def _read(self) -> Mapping[str, int]:
+        """Read the counters from the store, which may be electing a leader."""
+        state = self._state
+        key, end = state.keys.mirror_checkpoints(state.me), state.clock.now() + READ_TIMEOUT_S
+        while True:
+            try:
+                _, record = await read_record(state, key, MirrorCheckpoints)
+            except NotRead as error:
+                if state.clock.now() >= end:
+                    text = f"the store has not confirmed that this disk is up to date: {error}"
+                    raise HostError(text) from error
+                await state.clock.sleep(RETRY_S)
+            else:
+                return record.counts if record else {}
 
     async def run(self) -> None:
         while True:
@@ -42,9 +60,9 @@ class MirrorCheckpointLoop:
         """
         state = self._state
         key = state.keys.mirror_checkpoints(state.me)
-        # A snapshot with memory resets this agent too. It then has to open a new session.
+        # A snapshot with memory resets this agent too, so known counters are read again each time.
         session = state.own_session.incarnation if state.own_session else ""
-        if self._revision is None or session != self._session:
+        if self._counts or self._revision is None or session != self._session:
             self._revision = None
             revision, record = await read_record(state, key, MirrorCheckpoints)
             _, given_up = await read_record(state, state.keys.given_up(state.me), GivenUp)

@@ -213,6 +213,10 @@ class DiskBindings(Protocol):
         """
         ...
 
+    def use_checkpoint_reader(self, read: Callable[[], Awaitable[Mapping[str, int]]]) -> None:
+        """Set how those counters are read anew before a promotion. `read` raises `HostError`."""
+        ...
+
     async def end_lineages(self, mark: str) -> None:
         """Make every mirrored disk count as reverted, once for each `mark`.
 

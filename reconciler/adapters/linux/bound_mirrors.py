@@ -13,7 +13,7 @@ binding.
 import asyncio
 import time
 from collections import defaultdict
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -78,6 +78,7 @@ class BoundMirrors(LinuxMirrorEngines):
         self._pending: dict[str, asyncio.Future[Any]] = {}
         self._published: Mapping[str, int] = {}
         self._has_published = asyncio.Event()
+        self._read_published: Callable[[], Awaitable[Mapping[str, int]]] | None = None
 
     def problem(self, name: str) -> str:
         return self._problems.get(name, "")
@@ -91,6 +92,9 @@ class BoundMirrors(LinuxMirrorEngines):
     def use_checkpoints(self, published: Mapping[str, int]) -> None:
         self._published = published
         self._has_published.set()
+
+    def use_checkpoint_reader(self, read: Callable[[], Awaitable[Mapping[str, int]]]) -> None:
+        self._read_published = read
 
     async def end_lineages(self, mark: str) -> None:
         await self._io("metadata", checkpoints.end_lineages_once, mark)
@@ -106,8 +110,10 @@ class BoundMirrors(LinuxMirrorEngines):
                     counts[found.id] = found.count
         return counts
 
-    async def _was_reset(self, name: str, binding: Binding) -> bool:
-        check = partial(checkpoints.was_reset, published=self._published)
+    async def _was_reset(self, name: str, binding: Binding, *, anew: bool = False) -> bool:
+        """With `anew`, ask the store: a snapshot with memory reverts this agent's copy too."""
+        read = self._read_published if anew else None
+        check = partial(checkpoints.was_reset, published=await read() if read else self._published)
         return await self._io(name, check, binding)
 
     async def _retire_if_reset(self, plan: MirrorPlan) -> None:
@@ -133,6 +139,9 @@ class BoundMirrors(LinuxMirrorEngines):
         except HostError as error:
             self._problems[plan.name] = str(error)
             raise
+        except OSError as error:
+            self._problems[plan.name] = f"cannot start the mirror engine: {error}"
+            raise HostError(self._problems[plan.name]) from error
         self._problems.pop(plan.name, None)
 
     async def _ensure(self, plan: MirrorPlan) -> None:
@@ -295,7 +304,7 @@ class BoundMirrors(LinuxMirrorEngines):
     async def prepare(self, name: str, named: str) -> str:
         async with self._locks[name]:
             side = self._sides.get(name)
-            if side is not None and await self._was_reset(name, side.binding):
+            if side is not None and await self._was_reset(name, side.binding, anew=True):
                 raise HostError(_RESET)
             if side is not None and side.binding.held:
                 plan = _bound(side.plan, side.binding)

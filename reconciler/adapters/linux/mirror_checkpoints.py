@@ -61,6 +61,14 @@ def end_all_lineages(directory: Path) -> None:
     `directory` is the state directory of the mirrors.
     """
     directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+    for file in directory.glob("*.binding"):
+        # Without a checkpoint, nothing would show that the metadata is older than the new prefix.
+        checkpoint, is_retired = (
+            file.with_suffix(".checkpoint"),
+            (read_json(file) or {}).get("retired"),
+        )
+        if not is_retired and read_json(checkpoint) is None:
+            replace_file(checkpoint, json.dumps(asdict(Checkpoint("", 0, ""))), durable=True)
     replace_file(directory / _PREFIX_FILE, secrets.token_hex(4), durable=True)
 
 

@@ -113,6 +113,7 @@ def test_a_server_without_a_spec_must_be_sworn_off() -> None:
 
 def test_what_only_a_record_knows_belongs_in_and_who_runs_what_is_asked_again() -> None:
     wanted = [KEYS.head, KEYS.group("web"), KEYS.mirror("data"), KEYS.consent("data")]
+    wanted.append(KEYS.mirror_checkpoints("n1"))
     assert all(backup.belongs(KEYS, key) for key in wanted)
     others = [KEYS.session("n1"), KEYS.release("web"), KEYS.fence("n1"), KEYS.hold("n1")]
     assert not any(backup.belongs(KEYS, key) for key in others)

@@ -12,7 +12,9 @@ from reconciler.adapters.linux import bound_mirrors, mirror_checkpoints
 from reconciler.adapters.linux.bound_mirrors import BoundMirrors
 from reconciler.adapters.linux.mirror_engines import LinuxMirrorEngines
 from reconciler.decide.records.pair import GivenUp
+from reconciler.loops import mirror_checkpoints as loop_module
 from reconciler.loops.mirror_checkpoints import MirrorCheckpointLoop
+from reconciler.loops.owned_records import NotRead
 from reconciler.mirror.header import Header
 from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import EngineView, MirrorPlan
@@ -151,6 +153,46 @@ async def test_a_snapshot_with_memory_is_noticed_under_a_running_engine(server: 
     assert server.abort.await_count == 1
     server.serves = False
     assert not await server.has_its_lineage()
+
+
+@pytest.mark.parametrize("writes", [False, True])
+async def test_a_reverted_agent_does_not_trust_its_own_copy(server: Server, writes: bool) -> None:
+    """With one write, its counter would catch up with the store's."""
+    revert, memory = server.snapshot(), dict(vars(server.loop))
+    await server.write()
+    revert()
+    vars(server.loop).update(memory)
+    server.mirrors.use_checkpoints(memory["_counts"])
+    if writes:
+        await server.write()
+    with pytest.raises(HostError, match="rolled back to a snapshot"):
+        await server.mirrors.prepare("a", "g1")
+
+
+async def test_no_promotion_without_the_stores_counters(
+    server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(loop_module, "READ_TIMEOUT_S", 0.0)
+    monkeypatch.setattr(loop_module, "read_record", AsyncMock(side_effect=NotRead("away")))
+    with pytest.raises(HostError, match="store has not confirmed"):
+        await server.mirrors.prepare("a", "g1")
+
+
+async def test_the_loser_of_a_fork_needs_no_checkpoint_to_lose_its_lineage(server: Server) -> None:
+    server.binding.checkpoint.unlink()
+    mirror_checkpoints.end_all_lineages(server.folder)
+    server.boot()
+    assert not await server.has_its_lineage()
+
+
+async def test_an_engine_that_the_system_cannot_start_is_a_problem(
+    server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    full = AsyncMock(side_effect=OSError(28, "No space left on device"))
+    monkeypatch.setattr(LinuxMirrorEngines, "ensure", full)
+    with pytest.raises(HostError, match="No space"):
+        await server.mirrors.ensure(server.plan)
+    assert "No space" in server.mirrors.problem("a")
 
 
 async def test_a_counter_that_could_not_be_saved_is_not_published(
