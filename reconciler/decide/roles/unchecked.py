@@ -7,10 +7,12 @@ one.
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from reconciler.decide.actions import Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.records.agent_metadata import CRASHED, UNCHECKED, Attributes
+from reconciler.decide.records.maintenance import pause_name
 from reconciler.decide.roles import instances
 from reconciler.decide.servers.expiry import expires_at
 from reconciler.decide.servers.membership import Standing, session_proven, standing, unreadable
@@ -100,8 +102,14 @@ def marks_as_bystander(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
     """Return the same writes for an agent that is not the coordinator.
 
     A dead coordinator keeps its role until its lease expires, and a pause can end before that.
+    Each write compares the pauses, because this agent may not know yet that they have ended.
     """
-    return tuple(plan_marks(snapshot, keys)) if session_proven(snapshot) else ()
+    if not snapshot.pauses or not session_proven(snapshot):
+        return ()
+    found = filter(None, (pause_of_group(snapshot, group) for group in snapshot.specs.cloned))
+    names = sorted({pause_name(pause.target) for pause in found} & snapshot.pauses.keys())
+    pauses = tuple((keys.pause(name), snapshot.pauses[name].mod_revision) for name in names)
+    return tuple(replace(write, depends=pauses) for write in plan_marks(snapshot, keys))
 
 
 def _to_mark(snapshot: Snapshot, group: str) -> list[str]:

@@ -702,8 +702,22 @@ async def pause_ends_before_its_dead_coordinator_is_replaced(cluster: SimCluster
     await stays(cluster, lambda: roles(cluster), "every role", 90.0)
 
 
+async def lagging_agent_marks_nobody_after_a_pause(cluster: SimCluster) -> None:
+    pause = await _pause(cluster)
+    lagging = "n2" if cluster.coordinator() == "n3" else "n3"
+    cluster.world.lag[lagging] = 3.0
+    cluster.remove(pause)
+    await asyncio.sleep(1.0)
+    cluster.world.hosts["n1"].bmc = "dead"
+    cluster.set_power("n1", False)
+    await asyncio.sleep(11.0)
+    del cluster.world.lag[lagging]
+    await until(cluster, lambda: "P" in roles(cluster), "another primary")
+
+
 WATCHED = replace(ROLES, promises=True, watchdog_s=10.0)
 STORIES = (
+    (lagging_agent_marks_nobody_after_a_pause, WATCHED),
     (pause_ends_before_its_dead_coordinator_is_replaced, WATCHED),
     (owner_is_promoted_again_before_its_deadline, WATCHED),
     (fenced_server_is_promoted_without_its_agent, ROLES),

@@ -184,6 +184,11 @@ def no_marks_without_a_coordinator(patch: Patch) -> None:
     patch.setattr("reconciler.decide.decide.marks_as_bystander", lambda *_: ())
 
 
+def no_look_at_the_pause_before_a_mark(patch: Patch) -> None:
+    """An agent that lags behind the store marks nobody after maintenance mode has ended."""
+    patch.setattr(unchecked, "replace", lambda write, **_: write)
+
+
 def no_doubt_of_a_fenced_server(patch: Patch) -> None:
     """That holds for a fenced server, too, because it may have been booted without its agent."""
     to_mark = unchecked._to_mark
@@ -228,6 +233,11 @@ GUARDS = (
     (
         no_marks_without_a_coordinator,
         by_hand.pause_ends_before_its_dead_coordinator_is_replaced,
+        by_hand.WATCHED,
+    ),
+    (
+        no_look_at_the_pause_before_a_mark,
+        by_hand.lagging_agent_marks_nobody_after_a_pause,
         by_hand.WATCHED,
     ),
     (no_doubt_of_a_fenced_server, by_hand.fenced_server_is_promoted_without_its_agent, ROLES),
