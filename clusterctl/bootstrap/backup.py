@@ -109,10 +109,15 @@ def belongs(keys: Keys, key: str) -> bool:
         or path[:2] in (("run", "groups"), ("run", "mirrors"), ("run", "consents"))
         or path[:2] == ("run", "identities")
         or path in (("run", "store"), ("run", "spare"))
-        or (path[0], *path[2:]) == ("status", "checkpoints")
+        or is_checkpoints(keys, key)
         or path[0] == "config"
         or (path[0] == "tokens" and path[1].startswith("server-"))
     )
+
+
+def is_checkpoints(keys: Keys, key: str) -> bool:
+    path = keys.parse(key)
+    return (path[0], *path[2:]) == ("status", "checkpoints")
 
 
 def is_operational(keys: Keys, item: KeyValue) -> bool:

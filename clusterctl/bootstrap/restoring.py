@@ -26,7 +26,7 @@ from clusterctl.bootstrap import (
     units,
     witness_machine,
 )
-from clusterctl.bootstrap.backup import Backup
+from clusterctl.bootstrap.backup import Backup, is_checkpoints
 from clusterctl.bootstrap.first_server import Identity, open_admin, open_store
 from clusterctl.bootstrap.revival import Revival, revive
 from clusterctl.host.facts import Facts, read_facts, require_free
@@ -37,7 +37,7 @@ from reconciler.config_sync.encryption import files_keys, id_of, key_id_in, read
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import StoreLife
 from reconciler.decide.records.pair import GivenUp
-from reconciler.ports.store import Delete, Denied, Put, Store, StoreError, Transaction
+from reconciler.ports.store import Delete, Denied, Put, Store, StoreError, Transaction, Unchanged
 
 BATCH_KEYS = 100
 BATCH_BYTES = 1_000_000
@@ -312,6 +312,7 @@ async def fill(todo: Plan, wait_s: float) -> int:
         for name, mark in pair_remains.given_up(todo.layout).items():
             put = Put(todo.keys.given_up(name), GivenUp(mark=mark).to_bytes())
             await store.commit(Transaction((), (put,)))
+        await _put_checkpoints(store, todo)
         await _admit_agents(todo)
         count = await _put_all(store, todo)
     finally:
@@ -336,13 +337,23 @@ async def _admit_agents(todo: Plan) -> None:
         await admin.close()
 
 
+async def _put_checkpoints(store: Store, todo: Plan) -> None:
+    """Write them first, because an agent that finds none trusts its mirrors' disks."""
+    for key, value in sorted(todo.backup.values.items()):
+        if is_checkpoints(todo.keys, key):
+            # An agent may have raised them since an interrupted attempt.
+            await store.commit(Transaction((Unchanged(key, 0),), (Put(key, value),)))
+
+
 async def _put_all(store: Store, todo: Plan) -> int:
     """Write the backup's keys to the new store.
 
     The record of the store's identity is written first, so that every reader can see that the store
     is new. The record that points to the current spec revision is written last.
     """
-    values, keys = dict(todo.backup.values), todo.keys
+    keys, saved = todo.keys, todo.backup.values
+    values = {key: value for key, value in saved.items() if not is_checkpoints(keys, key)}
+    checkpoints = len(saved) - len(values)
     found = await store.get(keys.store_life)
     life = StoreLife.from_bytes(found.value) if found else None
     if life is not None and life.restored_wall and life.store_id == store.store_id:
@@ -358,7 +369,7 @@ async def _put_all(store: Store, todo: Plan) -> int:
         await store.commit(Transaction((), batch), timeout_s=10.0)
     if head is not None:
         await store.commit(Transaction((), (Put(keys.head, head),)))
-    return len(values) + len(todo.revival.values) + 1 + (head is not None)
+    return checkpoints + len(values) + len(todo.revival.values) + 1 + (head is not None)
 
 
 def _batches(items: Iterable[tuple[str, bytes]]) -> Iterator[tuple[Put, ...]]:

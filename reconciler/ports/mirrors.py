@@ -217,6 +217,13 @@ class DiskBindings(Protocol):
         """Set how those counters are read anew before a promotion. `read` raises `HostError`."""
         ...
 
+    async def check_not_reverted(self, name: str) -> None:
+        """Raise `HostError` unless the store confirms now that the disk was not reverted.
+
+        A snapshot with memory also reverts the counters that this agent has read before.
+        """
+        ...
+
     async def end_lineages(self, mark: str) -> None:
         """Make every mirrored disk count as reverted, once for each `mark`.
 

@@ -26,6 +26,7 @@ from reconciler.ports.driver import (
 from reconciler.ports.host import HostError
 from reconciler.ports.inventory import Need
 from reconciler.ports.mirrors import (
+    DiskBindings,
     EngineView,
     MirrorPlan,
     Question,
@@ -203,6 +204,8 @@ class ServingSide:
             )
         if view.header.fresh:
             await self._note_new(place, permit)
+        if isinstance(mirrors, DiskBindings):
+            await mirrors.check_not_reverted(place.name)
         permit.check()
         generation = await mirrors.prepare(place.name, current.generation if current else "")
         # If an answer was lost, the record may already have the new content.

@@ -110,19 +110,25 @@ class BoundMirrors(LinuxMirrorEngines):
                     counts[found.id] = found.count
         return counts
 
-    async def _was_reset(self, name: str, binding: Binding, *, anew: bool = False) -> bool:
-        """With `anew`, ask the store: a snapshot with memory reverts this agent's copy too."""
-        read = self._read_published if anew else None
-        check = partial(checkpoints.was_reset, published=await read() if read else self._published)
+    async def check_not_reverted(self, name: str) -> None:
+        if (side := self._sides.get(name)) is None or self._read_published is None:
+            return
+        check = partial(checkpoints.was_reset, published=await self._read_published())
+        if await self._io(name, check, side.binding):
+            raise HostError(_RESET)
+
+    async def _was_reset(self, name: str, binding: Binding) -> bool:
+        check = partial(checkpoints.was_reset, published=self._published)
         return await self._io(name, check, binding)
 
     async def _retire_if_reset(self, plan: MirrorPlan) -> None:
         """Prevent an engine from starting with metadata that was rolled back to a snapshot."""
         binding = await self._io(plan.name, bindings.find, plan)
-        if binding is None or await self._io(plan.name, checkpoints.load, binding) is None:
+        if binding is None:
             return
         try:
-            await asyncio.wait_for(self._has_published.wait(), STORE_TIMEOUT_S)
+            if await self._io(plan.name, checkpoints.load, binding) is not None:
+                await asyncio.wait_for(self._has_published.wait(), STORE_TIMEOUT_S)
         except TimeoutError:
             raise HostError("the store has not confirmed that this disk is up to date") from None
         if await self._was_reset(plan.name, binding):
@@ -140,8 +146,9 @@ class BoundMirrors(LinuxMirrorEngines):
             self._problems[plan.name] = str(error)
             raise
         except OSError as error:
-            self._problems[plan.name] = f"cannot start the mirror engine: {error}"
-            raise HostError(self._problems[plan.name]) from error
+            problem = HostError(f"cannot start the mirror engine: {str(error) or repr(error)}")
+            self._problems[plan.name] = str(problem)
+            raise problem from error
         self._problems.pop(plan.name, None)
 
     async def _ensure(self, plan: MirrorPlan) -> None:
@@ -304,7 +311,7 @@ class BoundMirrors(LinuxMirrorEngines):
     async def prepare(self, name: str, named: str) -> str:
         async with self._locks[name]:
             side = self._sides.get(name)
-            if side is not None and await self._was_reset(name, side.binding, anew=True):
+            if side is not None and await self._was_reset(name, side.binding):
                 raise HostError(_RESET)
             if side is not None and side.binding.held:
                 plan = _bound(side.plan, side.binding)

@@ -32,6 +32,7 @@ from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import STATE_DIRECTORY, MirrorPlan
 
 _HEAD = 8192
+ERA_FILE = "checkpoint-prefix"
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +43,7 @@ class Binding:
     used the disk. `generation` is the data's generation at the time when `identity` was read, or ""
     during a resync. `retired` means that the disk has since been given other metadata.
 
-    `raw` is as in `MirrorPlan`.
+    `raw` is as in `MirrorPlan`. `era` is the `current_era` in which the metadata was created.
 
     The last two fields are for DRBD, whose metadata cannot store them. `held` is a generation ID
     for a disk that DRBD must not see yet. `discard` is an operator's consent to overwrite the data
@@ -56,6 +57,7 @@ class Binding:
     generation: str = ""
     retired: bool = False
     raw: bool = field(default=False, kw_only=True)
+    era: str = field(default="", kw_only=True)
     held: str = ""
     discard: bool = False
 
@@ -251,7 +253,7 @@ def _new(plan: MirrorPlan) -> Binding:
             save(replace(old, retired=True))
     taken = {old.metadata for old in known if is_used(old) and is_made(old.metadata)}
     paths = chain([plan.metadata], (f"{plan.metadata}.{number}" for number in count(2)))
-    offered = (Binding(path, plan.data, plan.name, identity) for path in paths)
+    offered = (Binding(path, plan.data, plan.name, identity, era=current_era()) for path in paths)
     return next(new for new in offered if new.metadata not in taken and not is_used(new))
 
 
@@ -291,7 +293,7 @@ def _all(plan: MirrorPlan) -> list[Binding]:
 def _load(file: Path) -> Binding | None:
     stored = read_json(file) or {}
     try:
-        stored = {"raw": False, **stored}
+        stored = {"raw": False, "era": "", **stored}
         known = {one.name: stored[one.name] for one in fields(Binding)}
         binding = Binding(**{**known, "identity": Identity(**known["identity"])})
     except (KeyError, TypeError):
@@ -307,6 +309,14 @@ def _file_of(metadata: str) -> Path:
 
 def state_file(name: str) -> Path:
     return Path(STATE_DIRECTORY, name)
+
+
+def current_era() -> str:
+    """Return a value that changes whenever all disks of this server lose their lineage."""
+    try:
+        return state_file(ERA_FILE).read_text()
+    except FileNotFoundError:
+        return ""
 
 
 def is_used(binding: Binding) -> bool:

@@ -23,7 +23,6 @@ from reconciler.adapters.linux.mirror_bindings import Binding
 from reconciler.files import replace_file
 
 _SECTORS_WRITTEN = 6
-_PREFIX_FILE = "checkpoint-prefix"
 _MARKS_FILE = "given-up-marks"
 
 
@@ -50,9 +49,10 @@ def load(binding: Binding) -> Checkpoint | None:
 
 def was_reset(binding: Binding, published: Mapping[str, int]) -> bool:
     found = load(binding)
+    era = bindings.current_era()
     if found is None:
-        return False
-    return found.count < published.get(found.id, 0) or not found.id.startswith(_id_prefix())
+        return binding.era != era
+    return found.count < published.get(found.id, 0) or not found.id.startswith(era)
 
 
 def end_all_lineages(directory: Path) -> None:
@@ -61,15 +61,7 @@ def end_all_lineages(directory: Path) -> None:
     `directory` is the state directory of the mirrors.
     """
     directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-    for file in directory.glob("*.binding"):
-        # Without a checkpoint, nothing would show that the metadata is older than the new prefix.
-        checkpoint, is_retired = (
-            file.with_suffix(".checkpoint"),
-            (read_json(file) or {}).get("retired"),
-        )
-        if not is_retired and read_json(checkpoint) is None:
-            replace_file(checkpoint, json.dumps(asdict(Checkpoint("", 0, ""))), durable=True)
-    replace_file(directory / _PREFIX_FILE, secrets.token_hex(4), durable=True)
+    replace_file(directory / bindings.ERA_FILE, secrets.token_hex(4), durable=True)
 
 
 def end_lineages_once(mark: str) -> None:
@@ -82,18 +74,10 @@ def end_lineages_once(mark: str) -> None:
         replace_file(path, "\n".join((*known, mark)), durable=True)
 
 
-def _id_prefix() -> str:
-    """Return what the ids of all checkpoints since `end_all_lineages` begin with."""
-    try:
-        return bindings.state_file(_PREFIX_FILE).read_text()
-    except FileNotFoundError:
-        return ""
-
-
 def retire(binding: Binding) -> None:
     """Stop using the metadata of a disk that was rolled back. No engine may be using the disk."""
     bindings.save(replace(binding, retired=True))
-    binding.checkpoint.unlink()
+    binding.checkpoint.unlink(missing_ok=True)
 
 
 def advance(binding: Binding, published: Mapping[str, int]) -> Checkpoint:
@@ -102,7 +86,7 @@ def advance(binding: Binding, published: Mapping[str, int]) -> Checkpoint:
     The counter stays at most one above the value in the store. So a counter that was rolled back
     cannot catch up before the rollback is noticed.
     """
-    found = load(binding) or Checkpoint(_id_prefix() + secrets.token_hex(8), 0, "")
+    found = load(binding) or Checkpoint(bindings.current_era() + secrets.token_hex(8), 0, "")
     writes = _writes(binding.data)
     is_due = not found.count or writes not in ("", found.writes)
     if is_due and found.count == published.get(found.id, 0):

@@ -58,6 +58,19 @@ async def restored(found: backup.Backup, *without: str, into: Connection | None 
     return Vault(new)
 
 
+async def test_checkpoints_are_restored_first_and_never_lowered(tmp_path: Path) -> None:
+    old, new, key = connection(), connection(), KEYS.mirror_checkpoints("n2")
+    await old.store.commit(Transaction((), (Put(key, b"saved"),)))
+    found = await saved(old, tmp_path)
+    todo: Any = SimpleNamespace(backup=found, keys=KEYS)
+    await restoring._put_checkpoints(new.store, todo)
+    assert (await new.store.get(key)).value == b"saved"
+    await new.store.commit(Transaction((), (Put(key, b"raised"),)))
+    await restoring._put_checkpoints(new.store, todo)
+    await restored(found, into=new)
+    assert (await new.store.get(key)).value == b"raised"
+
+
 @pytest.mark.parametrize("protected", [True, False])
 @pytest.mark.parametrize("passwords", [True, False])
 async def test_password_hashes_are_secrets(

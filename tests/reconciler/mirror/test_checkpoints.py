@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from reconciler.adapters.linux import bound_mirrors, mirror_checkpoints
+from reconciler.adapters.linux import bound_mirrors, mirror_bindings, mirror_checkpoints
 from reconciler.adapters.linux.bound_mirrors import BoundMirrors
 from reconciler.adapters.linux.mirror_engines import LinuxMirrorEngines
 from reconciler.decide.records.pair import GivenUp
@@ -19,7 +19,12 @@ from reconciler.mirror.header import Header
 from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import EngineView, MirrorPlan
 from reconciler.ports.store import Put, Transaction
-from tests.reconciler.mirror.bindings_setup import SIZE, built, plan, state_directory
+from tests.reconciler.mirror.bindings_setup import (
+    SIZE,
+    built,
+    plan,
+    state_directory,
+)
 from tests.reconciler.mirror.seal_setup import device, needs_engines
 from tests.support.loops.act_setup import World
 
@@ -143,7 +148,7 @@ async def test_a_snapshot_with_memory_is_noticed_under_a_running_engine(server: 
     revert()
     vars(server.loop).update(memory)
     server.mirrors.use_checkpoints(memory["_counts"])
-    await server.write()  # its write to the store is refused
+    await server.write()
     await server.loop.step()
     with pytest.raises(HostError, match="rolled back to a snapshot"):
         await server.mirrors.prepare("a", "g1")
@@ -166,7 +171,7 @@ async def test_a_reverted_agent_does_not_trust_its_own_copy(server: Server, writ
     if writes:
         await server.write()
     with pytest.raises(HostError, match="rolled back to a snapshot"):
-        await server.mirrors.prepare("a", "g1")
+        await server.mirrors.check_not_reverted("a")
 
 
 async def test_no_promotion_without_the_stores_counters(
@@ -175,7 +180,16 @@ async def test_no_promotion_without_the_stores_counters(
     monkeypatch.setattr(loop_module, "READ_TIMEOUT_S", 0.0)
     monkeypatch.setattr(loop_module, "read_record", AsyncMock(side_effect=NotRead("away")))
     with pytest.raises(HostError, match="store has not confirmed"):
-        await server.mirrors.prepare("a", "g1")
+        await server.mirrors.check_not_reverted("a")
+
+
+async def test_a_promotion_outlasts_an_election(
+    server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    read = AsyncMock(side_effect=[NotRead("no leader"), (0, None)])
+    monkeypatch.setattr(loop_module, "read_record", read)
+    await server.mirrors.check_not_reverted("a")
+    assert read.await_count == 2
 
 
 async def test_the_loser_of_a_fork_needs_no_checkpoint_to_lose_its_lineage(server: Server) -> None:
@@ -183,6 +197,9 @@ async def test_the_loser_of_a_fork_needs_no_checkpoint_to_lose_its_lineage(serve
     mirror_checkpoints.end_all_lineages(server.folder)
     server.boot()
     assert not await server.has_its_lineage()
+    new = mirror_bindings.bind(server.plan)
+    assert new.metadata != server.binding.metadata
+    assert not mirror_checkpoints.was_reset(new, {})
 
 
 async def test_an_engine_that_the_system_cannot_start_is_a_problem(

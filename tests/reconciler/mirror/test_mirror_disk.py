@@ -5,6 +5,7 @@ import re
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -12,6 +13,7 @@ from reconciler.binding import BoundDriver
 from reconciler.mirror.decide.promotion import Change, Current
 from reconciler.mirror.header import Header
 from reconciler.ports.driver import PermitExpired, ResourceError, ResourceState
+from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import Decide, EngineView, Question, RecordUnavailable
 from reconciler.resources import _mirrored
 from specs.errors import SpecErrors
@@ -66,6 +68,16 @@ async def test_the_record_names_this_side_alone_before_it_serves(
     assert (record.servers, record.epoch) == (("n1",), 5)
     assert host.mirrors.headers["data"].current == record.generation
     await driver.close()
+
+
+async def test_a_reverted_side_is_not_recorded_as_current(
+    driver: BoundDriver, host: MemoryHost, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_mirrored, "DiskBindings", type(host.mirrors))
+    host.mirrors.check_not_reverted = AsyncMock(side_effect=HostError("it was reverted"))
+    with pytest.raises(ResourceError, match="it was reverted"):
+        await driver.activate(permit(5))
+    assert "data" not in host.records.records
 
 
 async def test_nothing_is_served_when_the_ownership_is_lost_at_the_commit(
