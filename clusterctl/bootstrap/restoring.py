@@ -17,6 +17,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from pydantic import ValidationError
+
 from clusterctl.bootstrap import (
     certificates,
     cluster_key,
@@ -36,6 +38,7 @@ from reconciler.config import load_config
 from reconciler.config_sync.encryption import files_keys, id_of, key_id_in, read_files_keys
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import StoreLife
+from reconciler.decide.records.mirror_status import MirrorCheckpoints
 from reconciler.decide.records.pair import GivenUp
 from reconciler.ports.store import Delete, Denied, Put, Store, StoreError, Transaction, Unchanged
 
@@ -341,8 +344,25 @@ async def _put_checkpoints(store: Store, todo: Plan) -> None:
     """Write them first, because an agent that finds none trusts its mirrors' disks."""
     for key, value in sorted(todo.backup.values.items()):
         if is_checkpoints(todo.keys, key):
-            # An agent may have raised them since an interrupted attempt.
-            await store.commit(Transaction((Unchanged(key, 0),), (Put(key, value),)))
+            while not await _raise_checkpoints(store, key, _counts_in(value)):
+                pass  # the agent writes every 5 s at most
+
+
+def _counts_in(value: bytes) -> dict[str, int]:
+    try:
+        return dict(MirrorCheckpoints.from_bytes(value).counts)
+    except ValidationError:
+        return {}  # a damaged record must not prevent the restore
+
+
+async def _raise_checkpoints(store: Store, key: str, saved: dict[str, int]) -> bool:
+    """Keep the higher of each counter: this server's agent may have stored its own already."""
+    found = await store.get(key)
+    stored = _counts_in(found.value) if found else {}
+    counts = stored | {one: max(count, stored.get(one, 0)) for one, count in saved.items()}
+    put = Put(key, MirrorCheckpoints(nonce=secrets.token_hex(8), counts=counts).to_bytes())
+    unchanged = Unchanged(key, found.mod_revision if found else 0)
+    return (await store.commit(Transaction((unchanged,), (put,)))).succeeded
 
 
 async def _put_all(store: Store, todo: Plan) -> int:

@@ -189,6 +189,9 @@ class ServingSide:
     async def _promote(self, place: Place, permit: Permit) -> None:
         mirrors, side = place.host.mirrors, self.plan(place).server
         current = await self._record(place)
+        # Before the view is taken: while this waits, a reverted side may get new metadata.
+        if isinstance(mirrors, DiskBindings):
+            await mirrors.check_not_reverted(place.name)
         view = await mirrors.view(place.name)
         if view is None:
             raise HostError("the mirror engine is not running")
@@ -204,8 +207,6 @@ class ServingSide:
             )
         if view.header.fresh:
             await self._note_new(place, permit)
-        if isinstance(mirrors, DiskBindings):
-            await mirrors.check_not_reverted(place.name)
         permit.check()
         generation = await mirrors.prepare(place.name, current.generation if current else "")
         # If an answer was lost, the record may already have the new content.

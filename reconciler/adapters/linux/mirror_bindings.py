@@ -84,7 +84,7 @@ def find(plan: MirrorPlan) -> Binding | None:
         if not binding.retired and is_used(binding) and _describes(binding, plan, identity):
             return binding
     # Versions up to 0.2.0 wrote no bindings. A blank disk has no lineage worth keeping.
-    old = Binding(plan.metadata, plan.data, plan.name, identity)
+    old = Binding(plan.metadata, plan.data, plan.name, identity, era=current_era())
     if is_there(_file_of(plan.metadata)) or not is_used(old):
         return None
     return None if identity.medium and is_made(plan.metadata) and not holds(plan.data) else old
@@ -142,7 +142,7 @@ def retire_unbound(in_use: Container[str]) -> None:
 
 def of_running(name: str, data: str, metadata: str) -> Binding:
     """Return the disk-to-metadata binding of a mirror engine that an earlier agent started."""
-    return _load(_file_of(metadata)) or Binding(metadata, data, name, Identity())
+    return _load(_file_of(metadata)) or Binding(metadata, data, name, Identity(), era=current_era())
 
 
 def refresh(binding: Binding, *, copied: bool = False) -> Binding | None:

@@ -86,7 +86,7 @@ def advance(binding: Binding, published: Mapping[str, int]) -> Checkpoint:
     The counter stays at most one above the value in the store. So a counter that was rolled back
     cannot catch up before the rollback is noticed.
     """
-    found = load(binding) or Checkpoint(bindings.current_era() + secrets.token_hex(8), 0, "")
+    found = load(binding) or Checkpoint(binding.era + secrets.token_hex(8), 0, "")
     writes = _writes(binding.data)
     is_due = not found.count or writes not in ("", found.writes)
     if is_due and found.count == published.get(found.id, 0):

@@ -31,6 +31,7 @@ from clusterctl.host.layout import BootstrapError, Layout
 from reconciler.decide.fencing.identities import known
 from reconciler.decide.records import Cordon, Identity, KnownDevice, Record, StoreLife
 from reconciler.decide.records.maintenance import ClusterStop, Pause
+from reconciler.decide.records.mirror_status import MirrorCheckpoints
 from reconciler.decide.records.sync import Exemption, SyncControl
 from reconciler.ports.store import Put, Transaction
 from tests.clusterctl.bootstrap.backup_setup import KEYS, connection, save
@@ -58,17 +59,16 @@ async def restored(found: backup.Backup, *without: str, into: Connection | None 
     return Vault(new)
 
 
-async def test_checkpoints_are_restored_first_and_never_lowered(tmp_path: Path) -> None:
+async def test_a_restore_keeps_the_higher_of_each_checkpoint(tmp_path: Path) -> None:
     old, new, key = connection(), connection(), KEYS.mirror_checkpoints("n2")
-    await old.store.commit(Transaction((), (Put(key, b"saved"),)))
+    for cluster, counts in ((old, {"a": 3, "b": 1, "c": 7}), (new, {"a": 1, "b": 2})):
+        record = MirrorCheckpoints(nonce="n", counts=counts)
+        await cluster.store.commit(Transaction((), (Put(key, record.to_bytes()),)))
     found = await saved(old, tmp_path)
-    todo: Any = SimpleNamespace(backup=found, keys=KEYS)
-    await restoring._put_checkpoints(new.store, todo)
-    assert (await new.store.get(key)).value == b"saved"
-    await new.store.commit(Transaction((), (Put(key, b"raised"),)))
-    await restoring._put_checkpoints(new.store, todo)
+    await restoring._put_checkpoints(new.store, SimpleNamespace(backup=found, keys=KEYS))
     await restored(found, into=new)
-    assert (await new.store.get(key)).value == b"raised"
+    stored = MirrorCheckpoints.from_bytes((await new.store.get(key)).value)
+    assert stored.counts == {"a": 3, "b": 2, "c": 7}
 
 
 @pytest.mark.parametrize("protected", [True, False])

@@ -104,8 +104,9 @@ async def test_the_loser_of_a_fork_loses_its_lineage_once(server: Server, reboot
         server.boot()
     assert not await server.has_its_lineage()
     assert (server.folder / "one").read_bytes() == data
-    assert mirror_checkpoints.advance(server.binding, {}).count == 1
-    assert not mirror_checkpoints.was_reset(server.binding, {})
+    new = mirror_bindings.bind(server.plan)
+    assert mirror_checkpoints.advance(new, {}).count == 1
+    assert not mirror_checkpoints.was_reset(new, {})
 
 
 async def test_a_server_that_a_recovered_store_gave_up_loses_its_lineage_once(
@@ -117,10 +118,28 @@ async def test_a_server_that_a_recovered_store_gave_up_loses_its_lineage_once(
     await state.store.commit(Transaction((), (Put(state.keys.given_up("n1"), record),)))
     server.boot()
     assert not await server.has_its_lineage()
-    assert mirror_checkpoints.advance(server.binding, {}).count == 1
+    new = mirror_bindings.bind(server.plan)
+    assert mirror_checkpoints.advance(new, {}).count == 1
     server.boot()
     await server.loop.step()
-    assert not mirror_checkpoints.was_reset(server.binding, {})
+    assert not mirror_checkpoints.was_reset(new, {})
+
+
+def test_a_first_checkpoint_does_not_renew_a_lost_lineage(tmp_path: Path) -> None:
+    binding = built(plan(tmp_path))
+    mirror_checkpoints.end_all_lineages(tmp_path)
+    mirror_checkpoints.advance(binding, {})
+    assert mirror_checkpoints.was_reset(binding, {})
+
+
+def test_metadata_of_an_old_release_belongs_to_the_current_era(tmp_path: Path) -> None:
+    mirror_checkpoints.end_all_lineages(tmp_path)
+    wanted = plan(tmp_path)
+    built(wanted)
+    Path(f"{wanted.metadata}.binding").unlink()
+    running = mirror_bindings.of_running("a", wanted.data, wanted.metadata)
+    for binding in (running, mirror_bindings.find(wanted)):
+        assert not mirror_checkpoints.was_reset(binding, {})
 
 
 async def test_reboots_and_a_new_store_keep_the_lineage(server: Server) -> None:

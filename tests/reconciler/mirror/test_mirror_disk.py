@@ -80,6 +80,20 @@ async def test_a_reverted_side_is_not_recorded_as_current(
     assert "data" not in host.records.records
 
 
+async def test_a_side_that_loses_its_lineage_during_that_check_is_not_served(
+    driver: BoundDriver, host: MemoryHost, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def retire(name: str) -> None:
+        host.mirrors.headers[name] = replace(BUILT, current="", fresh=True)
+
+    monkeypatch.setattr(_mirrored, "DiskBindings", type(host.mirrors))
+    host.mirrors.check_not_reverted, host.mirrors.headers["data"] = retire, BUILT
+    host.records.records["data"] = record = Current(("n1", "n2"), "g1", 1)
+    with pytest.raises(ResourceError):
+        await driver.activate(permit(5))
+    assert host.records.records["data"] == record
+
+
 async def test_nothing_is_served_when_the_ownership_is_lost_at_the_commit(
     driver: BoundDriver, host: MemoryHost
 ) -> None:
