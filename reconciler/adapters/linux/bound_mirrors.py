@@ -132,6 +132,7 @@ class BoundMirrors(LinuxMirrorEngines):
         except TimeoutError:
             raise HostError("the store has not confirmed that this disk is up to date") from None
         if await self._was_reset(plan.name, binding):
+            self._sides.pop(plan.name, None)  # or its checkpoint would be written again
             await self._io(plan.name, checkpoints.retire, binding)
 
     async def ensure(self, plan: MirrorPlan) -> None:
