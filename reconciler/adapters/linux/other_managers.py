@@ -71,10 +71,14 @@ _VARIABLE = re.compile(r"\$\{(\w+)\}|\$(\w+)")
 async def find_managers() -> tuple[OtherManager, ...]:
     """Return the managers that run on this server. What cannot be read becomes a `problem`.
 
-    Raises `HostError` if the processes cannot be listed in time.
+    Raises `HostError` if the processes cannot be listed, or not in time.
     """
+    try:
+        running = await _SCAN.read(_processes)
+    except OSError as error:  # such as a lack of file descriptors
+        raise HostError(error.strerror or str(error)) from error
     found = []
-    for name, pids in sorted((await _SCAN.read(_processes)).items()):
+    for name, pids in sorted(running.items()):
         try:
             problem = ""
             if name == PACEMAKER:
@@ -99,10 +103,14 @@ def _processes() -> dict[str, list[str]]:
     """
     found: dict[str, list[str]] = {}
     for pid in filter(str.isdecimal, os.listdir("/proc")):  # noqa: PTH208 - it is faster
-        with suppress(OSError):  # it has ended, or belongs to the kernel
+        try:
             path = os.readlink(f"/proc/{pid}/exe")  # noqa: PTH115
-            program = _PROGRAM.fullmatch(path.rpartition("/")[2])
-            manager = _PROGRAMS.get(program[1]) if program else None
+        except OSError:  # it has ended, or belongs to the kernel
+            continue
+        program = _PROGRAM.fullmatch(path.rpartition("/")[2])
+        manager = _PROGRAMS.get(program[1]) if program else None
+        # Any other error must not make a running manager look absent.
+        with suppress(FileNotFoundError, ProcessLookupError, PermissionError):
             if manager and _is_local_daemon(manager, pid, path):
                 found.setdefault(manager, []).append(pid)
     return found

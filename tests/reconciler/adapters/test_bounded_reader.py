@@ -1,7 +1,10 @@
 """A read that hangs, as from a dead NFS server, ends in an error and blocks no later one."""
 
 import asyncio
+import errno
+import os
 import threading
+from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
@@ -68,3 +71,14 @@ async def test_a_hung_scan_of_the_processes_is_no_proof_that_no_manager_runs(
     (found,) = state.other_managers
     assert found.problem == "/proc: no answer within 0.01 s"
     assert found.items == (known[0].items if known else {})
+
+
+@pytest.mark.parametrize("fails", ["listdir", "open"])
+async def test_a_lack_of_descriptors_is_no_proof_that_no_manager_runs(fails, monkeypatch) -> None:
+    state, calls = Mock(other_managers=(), readiness=None), SimpleNamespace(**vars(os))
+    calls.listdir = lambda _: [str(os.getpid())]
+    calls.readlink = lambda _: "/usr/sbin/keepalived"
+    setattr(calls, fails, Mock(side_effect=OSError(errno.EMFILE, "Too many open files")))
+    monkeypatch.setattr(other_managers, "os", calls)
+    await ManagersLoop(state, other_managers.find_managers).look(True)
+    assert [one.problem for one in state.other_managers] == ["/proc: Too many open files"]
