@@ -22,8 +22,8 @@ from reconciler.mirror import resting
 from reconciler.mirror.header import Header
 from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import EngineView, MirrorPlan
-from tests.reconciler.mirror.bindings_setup import SIZE, built, mkfs, plan, poke, write_metadata
-from tests.reconciler.mirror.bindings_setup import state_directory as state_directory
+from tests.support.mirror.bindings_setup import SIZE, built, mkfs, plan, poke, write_metadata
+from tests.support.mirror.bindings_setup import state_directory as state_directory
 
 WRITTEN_KIB_AT = 1024 + 376
 

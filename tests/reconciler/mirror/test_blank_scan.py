@@ -16,8 +16,8 @@ from reconciler.mirror.opening import open_disk
 from reconciler.mirror.secondary import Refused, Secondary
 from reconciler.mirror.settings import Settings
 from reconciler.ports.host import HostError
-from tests.reconciler.mirror.bindings_setup import SIZE, plan, poke, state_directory
 from tests.reconciler.mirror.own_opening_setup import settings
+from tests.support.mirror.bindings_setup import SIZE, plan, poke, state_directory
 
 __all__ = ["settings", "state_directory"]
 

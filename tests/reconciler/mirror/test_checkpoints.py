@@ -19,14 +19,14 @@ from reconciler.mirror.header import Header
 from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import EngineView, MirrorPlan
 from reconciler.ports.store import Put, Transaction
-from tests.reconciler.mirror.bindings_setup import (
+from tests.reconciler.mirror.seal_setup import device, needs_engines
+from tests.support.loops.act_setup import World
+from tests.support.mirror.bindings_setup import (
     SIZE,
     built,
     plan,
     state_directory,
 )
-from tests.reconciler.mirror.seal_setup import device, needs_engines
-from tests.support.loops.act_setup import World
 
 __all__ = ["state_directory"]
 

@@ -11,9 +11,9 @@ from reconciler.mirror.blockfile import OsBlockFile
 from reconciler.mirror.opening import DiskUnusable, open_disk
 from reconciler.mirror.pages import SLOT
 from reconciler.mirror.settings import SHARED_METADATA, Settings
-from tests.reconciler.mirror.bindings_setup import poke
 from tests.reconciler.mirror.own_opening_setup import SIZE
 from tests.reconciler.mirror.own_opening_setup import settings as settings
+from tests.support.mirror.bindings_setup import poke
 
 
 @pytest.fixture(params=["own", "shared"])

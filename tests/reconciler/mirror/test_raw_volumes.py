@@ -19,8 +19,8 @@ from reconciler.ports.driver import PermitExpired, ResourceError, ResourceState
 from reconciler.ports.mirrors import EngineView
 from reconciler.resources._growing import Growing
 from reconciler.resources._mirrored import serving_side
-from tests.reconciler.mirror.bindings_setup import SIZE, built, mkfs, plan
-from tests.reconciler.mirror.bindings_setup import state_directory as state_directory
+from tests.support.mirror.bindings_setup import SIZE, built, mkfs, plan
+from tests.support.mirror.bindings_setup import state_directory as state_directory
 from tests.support.resources.memory_host import MemoryHost
 from tests.support.resources.places import driver_of, permit, permit_for, resource_from
 

@@ -13,9 +13,9 @@ from reconciler.mirror.seal import drop_lineage_if_changed, seal
 from reconciler.mirror.settings import Settings
 from reconciler.mirror.side import Disk, grow
 from tests.reconciler.mirror.added_range_setup import zero
-from tests.reconciler.mirror.bindings_setup import poke
 from tests.reconciler.mirror.own_opening_setup import SIZE, settings
 from tests.reconciler.mirror.seal_setup import device, needs_engines
+from tests.support.mirror.bindings_setup import poke
 from tests.support.mirror.pair import DEADLINE_S, Side, pair
 
 __all__ = ["settings"]

@@ -13,7 +13,7 @@ from reconciler.mirror.opening import DiskUnusable, open_disk
 from reconciler.mirror.settings import SHARED_METADATA, Settings
 from reconciler.mirror.side import grow
 from reconciler.ports.host import HostError
-from tests.reconciler.mirror.bindings_setup import poke
+from tests.support.mirror.bindings_setup import poke
 
 SIZE = 16 << 20
 

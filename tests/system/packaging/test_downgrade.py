@@ -16,7 +16,7 @@ from reconciler.adapters.linux import mirror_bindings
 from reconciler.adapters.linux.local_state import FileLocalState
 from reconciler.adapters.linux.pair_files import LinuxPairFiles
 from reconciler.decide.snapshot import KnownStore
-from tests.reconciler.mirror.bindings_setup import plan, write_metadata
+from tests.support.mirror.bindings_setup import plan, write_metadata
 from tests.system.packaging.maintainer_scripts import script_below
 
 pytestmark = pytest.mark.skipif(not shutil.which("dpkg-divert"), reason="needs dpkg")
