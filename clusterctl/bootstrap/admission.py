@@ -16,6 +16,7 @@ from typing import Any, Protocol
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from clusterctl.bootstrap import certificates, departed, etcd_member, renewal, tokens
+from clusterctl.bootstrap.downgrade import released_groups
 from clusterctl.bootstrap.pairing import Members, PairChange
 from clusterctl.bootstrap.witness_spec import WitnessSpecs
 from clusterctl.host.facts import Facts, by_network
@@ -37,6 +38,9 @@ class EnrolRequest(BaseModel):
 
     The address in the store's network comes first. A witness names its `witness_port`, on which it
     serves the store's clients and receives heartbeats. The next port is its member's peer port.
+
+    `ask` is "enrol" up to 0.2.0, and "enrol-2" since. Older services accept any value there,
+    whereas they would refuse a new field.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -307,6 +311,11 @@ class Enrolment:
             raise BootstrapError(f"this cluster does not know the token; {tokens.NEXT}")
         token = tokens.StoredToken.from_bytes(found.value)
         token.check(request.secret, request.server, all_keys, time.time())
+        if request.ask == "enrol" and (released := await released_groups(self._store, self._keys)):
+            raise BootstrapError(
+                f"this version could start the released group {released[0]} a second time; "
+                "upgrade this server first"
+            )
         if request.witness_port:
             await self._check_witness(request, request.witness_port)
         else:

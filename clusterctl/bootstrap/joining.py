@@ -98,7 +98,7 @@ async def join(
         token,
         ca,
         {
-            "ask": "enrol",
+            "ask": "enrol-2",
             "token_id": token.token_id,
             "secret": token.secret,
             "server": server,

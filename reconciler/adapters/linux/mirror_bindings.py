@@ -123,9 +123,11 @@ def _rule_out_downgrade(plan: MirrorPlan) -> None:
 
     They find metadata by the mirror's name, and take a disk without metadata for a blank one.
     """
-    with suppress(OSError):  # a full system disk must not prevent a failover
-        Path(STATE_DIRECTORY).mkdir(parents=True, exist_ok=True, mode=0o700)
-        state_file(f"{plan.name}.no-downgrade").touch(mode=0o600)
+    marker = state_file(f"{plan.name}.no-downgrade")
+    if not is_there(marker):  # a full or read-only system disk must not prevent a later start
+        marker.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
+        marker.touch(mode=0o600)
+        _sync(marker.parent)
 
 
 def retire_unbound(in_use: Container[str]) -> None:

@@ -100,6 +100,14 @@ def test_an_older_agent_refuses_because_it_may_become_the_coordinator(kind: Oper
     assert "n3 is too old" in refusal(surveyed(scene).operation(kind, "group/web"))
 
 
+def test_a_release_is_refused_while_any_server_is_offline() -> None:
+    scene = cluster(servers=["n1", "n2"]).own("n2").status("n2", 1).operation(RELEASE, "group/web")
+    del scene.tables["sessions"]["n3"]
+    assert "n3 would not learn of the release" in refusal(scene)
+    scene.settle()
+    assert scene.snapshot().ownerships["web"].record.left_on is None
+
+
 def test_a_group_that_would_move_at_once_is_refused() -> None:
     failback = surveyed(cluster(failback="auto")).operation(ADOPT, "group/web")
     assert "would move from n2 to n1" in refusal(failback)

@@ -105,7 +105,7 @@ class Joiner:
 
     def ask(self, token: tokens.JoinToken, **changes: Any) -> dict[str, Any]:
         request = {
-            "ask": "enrol",
+            "ask": "enrol-2",
             "token_id": token.token_id,
             "secret": token.secret,
             "server": self.server,

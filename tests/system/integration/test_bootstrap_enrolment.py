@@ -12,6 +12,8 @@ from clusterctl.bootstrap import certificates, departed, first_server, joining, 
 from clusterctl.bootstrap.admission import STORE_MEMBER_LIMIT, Enrolment
 from clusterctl.host import layout
 from clusterctl.host.layout import BootstrapError, Layout
+from reconciler.decide.records import Ownership
+from reconciler.ports.store import Put, Transaction
 from tests.support.lab.bootstrap_enrolment_setup import FACTS, KEYS, Cluster, Joiner
 
 
@@ -53,6 +55,18 @@ async def test_a_token_lets_one_server_in_once_and_the_same_server_again(cluster
     again = await cluster.enrolment.answer(N2.ask(token))
     assert "error" not in again
     assert len(cluster.admin.known) == 2
+
+
+async def test_an_old_version_cannot_join_while_a_group_is_released(cluster: Cluster) -> None:
+    assert "error" not in await cluster.enrolment.answer(N2.ask(await cluster.token(), ask="enrol"))
+    cluster.admin.started(2)
+    released = Ownership(group="web", epoch=1, owner=None, left_on="n1")
+    await cluster.store.commit(Transaction((), (Put(KEYS.group("web"), released.to_bytes()),)))
+    token = await cluster.token()
+    refused = await cluster.enrolment.answer(N3.ask(token, ask="enrol"))
+    assert "released group web" in refused["error"]
+    assert "agent-n3" not in cluster.admin.users
+    assert "error" not in await cluster.enrolment.answer(N3.ask(token))
 
 
 async def test_a_used_token_and_a_copied_request_give_no_new_rights(cluster: Cluster) -> None:

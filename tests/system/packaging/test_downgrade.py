@@ -128,9 +128,27 @@ def become_a_witness(machine: Machine) -> None:
     (machine.root / "etc/clusterctl-witness/demo").mkdir(parents=True)
 
 
+def join(machine: Machine, store_check: str) -> None:
+    """Make it a server of a cluster, with a shell command in place of the store check."""
+    for name in ("etc/clusterctl/agent.yaml", "opt/clusterctl/bin/python"):
+        (machine.root / name).parent.mkdir(parents=True)
+        (machine.root / name).touch(0o700)
+    (machine.root / name).write_text(f"#!/bin/sh\n{store_check}\n")
+
+
+def miss_a_release(machine: Machine) -> None:
+    join(machine, "echo next: clusterctl adopt web")
+
+
+def lose_the_store(machine: Machine) -> None:
+    join(machine, "exit 1")
+
+
 @pytest.mark.parametrize(
     ("event", "advice"),
     [
+        (miss_a_release, "clusterctl adopt web"),
+        (lose_the_store, "could not be checked"),
         (release_a_group, "clusterctl adopt"),
         (release_with_a_full_disk, "clusterctl adopt"),
         (become_a_witness, "cannot run a witness"),
@@ -192,10 +210,48 @@ def test_later_versions_are_not_refused(machine: Machine) -> None:
         assert (done.returncode, machine.version, "refuse" in done.stderr) == (0, version, False)
 
 
-def test_the_refusal_outlasts_a_removal_but_not_a_purge(machine: Machine) -> None:
+def test_only_the_check_of_the_store_can_be_skipped(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("CLUSTERCTL_SKIP_STORE_CHECK", "1")
+    lose_the_store(machine)
     release_a_group(machine)
-    assert machine.dpkg("--remove", "clusterctl").returncode == 0
-    assert "clusterctl-refuses-this-downgrade" in machine.install(OLD).stderr
-    assert not (machine.root / "opt/clusterctl/version").exists()
+    assert (machine.install(OLD).returncode, machine.version) == (1, NEW)
+    machine.release({})
+    assert (machine.install(OLD).returncode, machine.version) == (0, OLD)
+
+
+@pytest.mark.parametrize("event", [release_a_group, release_with_a_full_disk, rename_a_mirror])
+def test_the_refusal_outlasts_a_purge_and_a_reinstallation(
+    machine: Machine, event: Callable[[Machine], None]
+) -> None:
+    event(machine)
+    for step in ("--remove", "--purge"):
+        assert machine.dpkg(step, "clusterctl").returncode == 0
+        assert "clusterctl-refuses-this-downgrade" in machine.install(OLD).stderr
+        assert not (machine.root / "opt/clusterctl/version").exists()
+    assert machine.install(NEW).returncode == 0
+    (marker,) = machine.state.rglob("*.no-downgrade")
+    assert f"remove {marker}" in machine.install(OLD).stderr
+    marker.unlink()
+    assert (machine.install(OLD).returncode, machine.version) == (0, OLD)
+
+
+@pytest.mark.parametrize("event", [hold_the_vote, become_a_witness, lose_the_store])
+def test_a_purge_ends_the_refusal_if_it_ends_the_obstacle(
+    machine: Machine, event: Callable[[Machine], None]
+) -> None:
+    event(machine)
     assert machine.dpkg("--purge", "clusterctl").returncode == 0
     assert (machine.install(OLD).returncode, machine.version) == (0, OLD)
+
+
+def test_only_the_first_start_needs_to_write_the_marker(machine: Machine) -> None:
+    make_a_mirror(machine)
+    renamed = plan(machine.root, "b")
+    read_only = patch.object(Path, "touch", side_effect=OSError(errno.EROFS, "read-only"))
+    with read_only, pytest.raises(OSError, match="read-only"):
+        mirror_bindings.bind(renamed)
+    bound = mirror_bindings.bind(renamed)
+    with read_only:
+        assert mirror_bindings.bind(renamed) == bound

@@ -29,6 +29,15 @@ pytestmark = [
 
 RELEASES = (FIRST_RELEASE, SECOND_RELEASE)
 REFUSED = "clusterctl-refuses-this-downgrade"
+AS_IF_UPGRADED = """
+import asyncio
+from clusterctl.client.connection import CliContext, connected
+from reconciler.ports.store import Delete, Transaction
+async def main():
+    async with connected(CliContext()) as one:
+        await one.store.commit(Transaction((), (Delete(one.keys.protection),)))
+asyncio.run(main())
+"""
 
 
 @pytest.fixture(scope="module")
@@ -60,6 +69,10 @@ def refuses(walk: Walk, released: dict[str, bytes], advice: str) -> None:
     assert main_pid(servers, "n2", "clusterctl-agent") == agent
 
 
+def unprotect(walk: Walk) -> None:
+    walk.servers.run("n1", "/opt/clusterctl/bin/python", "-c", AS_IF_UPGRADED)
+
+
 def allows(walk: Walk) -> None:
     def is_installed() -> bool:  # the agent learns of the change a moment after the command
         argv = ("dpkg", "--install", f"/root/{SECOND_RELEASE}.deb")
@@ -75,14 +88,22 @@ def test_a_released_group_rules_out_a_downgrade(
     walk = Walk(servers)
     install(walk, package)
     make_cluster(walk)
+    refuses(walk, released, "protected store")
+    unprotect(walk)
     first_group(walk)
     walk.on("n1", "clusterctl stop resource/web-server")  # its type cannot be released
     walk.on("n1", "clusterctl delete resource/web-server --yes")
     eventually(lambda: (answer(servers), healthy(walk)) == ("", "ok"), "only the address is left")
+    walk.on("n1", "clusterctl drain n2 && clusterctl undrain n2")
+    walk.on("n2", "cp /var/lib/clusterctl/store.json /root/")
     walk.on("n1", "clusterctl release web")
     knows = ("grep", "-q", "web/", "/var/lib/clusterctl/store.json")
     eventually(lambda: not servers.run("n2", *knows, check=False).returncode, "n2 knows of it")
     refuses(walk, released, "clusterctl adopt")
+    # as if it had crashed just before the release
+    walk.on("n2", "systemctl stop clusterctl-agent && cp /root/store.json /var/lib/clusterctl/")
+    refuses(walk, released, "clusterctl adopt web")
+    walk.on("n2", "systemctl start clusterctl-agent && clusterctl wait server/n2 --for online")
     walk.on("n2", "clusterctl adopt web")
     eventually(lambda: healthy(walk) == "ok", "web is adopted")
     allows(walk)
@@ -94,6 +115,7 @@ def test_a_pair_rules_out_a_downgrade(
     walk = Walk(servers)
     install(walk, package)
     make_pair(walk)
+    unprotect(walk)
     refuses(walk, released, "cluster pair --off")
     walk.on("n1", "clusterctl cluster pair --off")
     allows(walk)
