@@ -4,10 +4,13 @@ file."""
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
+
+if TYPE_CHECKING:
+    from reconciler.config import AgentConfig
 
 DEFAULT_CONTEXT = Path("/etc/clusterctl/context.yaml")
 _CONTEXT_KEYS = frozenset({"apiVersion", "kind", "cluster", "endpoints", "ca", "cert", "key"})
@@ -63,6 +66,12 @@ def resolve(choice: Choice) -> Settings:
     if "/" in cluster:
         raise Failure(f"{cluster!r} is not a valid cluster name", ExitCode.USAGE)
     return Settings(cluster, endpoints, _tls(context, endpoints), choice.timeout_s)
+
+
+def agent_settings(config: "AgentConfig", timeout_s: float) -> Settings:
+    """Return settings with the agent's certificate. Not every server has an administrator's."""
+    files = Tls(str(config.ca_file), str(config.certificate_file), str(config.key_file))
+    return Settings(config.cluster, config.endpoints, files, timeout_s)
 
 
 def _context(choice: Choice) -> Mapping[str, Any]:

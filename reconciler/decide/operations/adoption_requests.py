@@ -71,7 +71,8 @@ def why_no_release(snapshot: Snapshot, group: str, *, force: bool) -> Advice | N
     owner = online_on(snapshot, group) if is_steady else None
     if owner is None or standing(snapshot, owner) is not Standing.ONLINE:
         return Advice(f"group {group} is not online", look)
-    if absent := [name for name in snapshot.specs.workers if name not in snapshot.sessions]:
+    connected = (Standing.ONLINE, Standing.SUSPECT)
+    if absent := [n for n in snapshot.specs.workers if standing(snapshot, n) not in connected]:
         # It could return with an older agent, or as the only server that a restore can ask.
         text = f"{absent[0]} would not learn of the release; start its agent, or remove that server"
         return Advice(text, "clusterctl agent status")

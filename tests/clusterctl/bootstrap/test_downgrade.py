@@ -4,8 +4,8 @@ import pytest
 
 from clusterctl.bootstrap import downgrade
 from clusterctl.bootstrap.certificates import fingerprint, make_authority
+from clusterctl.bootstrap.first_server import write_access
 from clusterctl.client.connection import CliContext
-from clusterctl.client.settings import Choice
 from clusterctl.host.layout import Layout
 from reconciler.decide.records import Ownership
 from reconciler.ports.store import Unavailable
@@ -16,10 +16,11 @@ FIRST_CA = make_authority("demo").pem
 
 
 def check(cluster: FakeCluster, trusted: bytes = FIRST_CA) -> tuple[int, str]:
-    layout, choice = Layout(cluster.directory), Choice("demo", "http://127.0.0.1:1")
+    layout = Layout(cluster.directory)
     layout.prepare()
+    write_access(layout, "demo", "n1", ("https://127.0.0.1:1",), admin=False)
     layout.certificate("ca").write_bytes(trusted)
-    code = downgrade.main(CliContext(choice, cluster.open_store, layout=layout))
+    code = downgrade.main(CliContext(open_store=cluster.open_store, layout=layout))
     return code, cluster.capsys.readouterr().out
 
 
@@ -37,7 +38,8 @@ def test_a_managed_group_is_no_obstacle(cluster: FakeCluster) -> None:
 )
 def test_a_group_that_may_run_outside_is_one(cluster: FakeCluster, record) -> None:
     cluster.put(KEYS.group("web"), record)
-    assert check(cluster)[1].endswith("next: clusterctl adopt web\n")
+    code, text = check(cluster)
+    assert (code, text.partition("next: ")[2]) == (3, "clusterctl adopt web\n")
 
 
 def test_a_protected_store_is_one(cluster: FakeCluster) -> None:

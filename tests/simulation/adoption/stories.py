@@ -110,6 +110,9 @@ async def adopted_failed_over_and_released(cluster: SimCluster) -> None:
     cluster.set_power("n3", False)
     await until(cluster, lambda: runs_on(cluster, "n1"), "it fails over")
     await asyncio.sleep(1.0)
+    await refused(cluster, RELEASE, "n3 would not learn of the release")
+    cluster.set_power("n3", True)
+    await all_up(cluster)
     await done(cluster, RELEASE)
     expect(is_left_on(cluster, "n1") and stops(cluster) == before, "it was never stopped")
 

@@ -233,6 +233,7 @@ def test_an_isolated_server_freezes_and_ends_it_and_it_fails_over(shop: Shop) ->
 
 def test_what_the_cluster_started_survives_everything_after_its_release(shop: Shop) -> None:
     before = shop.running("n1")
+    done("wait", "server/n2", "--for", "online", "--timeout", "5m")
     done("release", "shop")
     assert shop.on("n1", "ls /run/clusterctl/groups") == ""  # the package can be removed
     done("drain", "n1")

@@ -137,7 +137,7 @@ def join(machine: Machine, store_check: str) -> None:
 
 
 def miss_a_release(machine: Machine) -> None:
-    join(machine, "echo next: clusterctl adopt web")
+    join(machine, "echo next: clusterctl adopt web; exit 3")
 
 
 def lose_the_store(machine: Machine) -> None:
@@ -221,7 +221,9 @@ def test_only_the_check_of_the_store_can_be_skipped(
     assert (machine.install(OLD).returncode, machine.version) == (0, OLD)
 
 
-@pytest.mark.parametrize("event", [release_a_group, release_with_a_full_disk, rename_a_mirror])
+@pytest.mark.parametrize(
+    "event", [release_a_group, release_with_a_full_disk, miss_a_release, rename_a_mirror]
+)
 def test_the_refusal_outlasts_a_purge_and_a_reinstallation(
     machine: Machine, event: Callable[[Machine], None]
 ) -> None:
