@@ -26,7 +26,10 @@ def in_own_thread(call: Callable[[], _Result], name: str) -> Future[_Result]:
             except Exception as error:  # noqa: BLE001 - the caller gets it
                 outcome.set_exception(error)
 
-    threading.Thread(target=run, name=name, daemon=True).start()
+    try:
+        threading.Thread(target=run, name=name, daemon=True).start()
+    except RuntimeError as error:  # no memory, or the limit of tasks
+        outcome.set_exception(HostError(str(error)))
     return outcome
 
 

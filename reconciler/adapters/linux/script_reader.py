@@ -31,7 +31,10 @@ class ScriptReader:
         if (result := self._reads.get(path)) is None:
             result = self._reads[path] = Future()
             result.set_running_or_notify_cancel()
-            threading.Thread(target=_deliver, args=(path, result), daemon=True).start()
+            try:
+                threading.Thread(target=_deliver, args=(path, result), daemon=True).start()
+            except RuntimeError as error:  # no memory, or the limit of tasks
+                result.set_exception(HostError(f"{path} cannot be read: {error}"))
         patience.extend(2 * TIMEOUT_S)  # a stop must not fail for this
         try:
             async with asyncio.timeout(TIMEOUT_S):

@@ -5,12 +5,13 @@ import errno
 import os
 import threading
 from types import SimpleNamespace
-from unittest.mock import Mock
+from unittest.mock import Mock, patch
 
 import pytest
 
 from reconciler.adapters.linux import other_managers
 from reconciler.adapters.linux.bounded_reader import BoundedReader
+from reconciler.adapters.linux.script_reader import ScriptReader
 from reconciler.decide.records.readiness import OtherManager
 from reconciler.loops.other_managers import ManagersLoop
 from reconciler.ports.host import HostError
@@ -21,6 +22,16 @@ async def test_results_and_errors_reach_the_caller() -> None:
     assert await reader.read(lambda: 7) == 7
     with pytest.raises(ValueError, match="invalid literal"):
         await reader.read(lambda: int("x"))
+
+
+async def test_a_thread_that_cannot_start_fails_only_that_read(tmp_path) -> None:
+    script = tmp_path / "script"
+    script.write_text("#!/bin/sh\n")
+    no_thread = patch.object(threading.Thread, "start", side_effect=RuntimeError("no thread"))
+    for reader, what in ((BoundedReader(600.0), script.read_text), (ScriptReader(), str(script))):
+        with no_thread, pytest.raises(HostError, match="no thread"):
+            await reader.read(what)
+        assert await reader.read(what) == "#!/bin/sh\n"
 
 
 async def test_a_read_waits_for_one_whose_caller_was_cancelled() -> None:
