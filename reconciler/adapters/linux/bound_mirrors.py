@@ -101,12 +101,12 @@ class BoundMirrors(LinuxMirrorEngines):
 
     async def advance_checkpoints(self) -> Mapping[str, int]:
         counts = {}
-        for name, side in tuple(self._sides.items()):
-            if not side.binding.held:
+        for name in tuple(self._sides):
+            # Looked up only now, because it may have been retired during an earlier write.
+            if (side := self._sides.get(name)) is not None and not side.binding.held:
                 advance = partial(checkpoints.advance, published=self._published)
                 with suppress(HostError):  # a full system disk only postpones it
-                    # In a queue of its own, so that a failover does not wait for this write.
-                    found = await self._io(f"{name} (checkpoint)", advance, side.binding)
+                    found = await self._io(_checkpoint_queue(name), advance, side.binding)
                     counts[found.id] = found.count
         return counts
 
@@ -133,7 +133,7 @@ class BoundMirrors(LinuxMirrorEngines):
             raise HostError("the store has not confirmed that this disk is up to date") from None
         if await self._was_reset(plan.name, binding):
             self._sides.pop(plan.name, None)  # or its checkpoint would be written again
-            await self._io(plan.name, checkpoints.retire, binding)
+            await self._io(_checkpoint_queue(plan.name), checkpoints.retire, binding)
 
     async def ensure(self, plan: MirrorPlan) -> None:
         if plan.shared:
@@ -365,7 +365,7 @@ class BoundMirrors(LinuxMirrorEngines):
         """Run a blocking disk call in a thread. A disk that hangs occupies at most one thread."""
         try:
             async with awake_timeout(DISK_TIMEOUT_S):
-                if (earlier := self._pending.get(name)) is not None and not earlier.done():
+                while (earlier := self._pending.get(name)) is not None and not earlier.done():
                     await asyncio.wait({earlier})
                 future = asyncio.get_running_loop().run_in_executor(None, call, argument)
                 self._pending[name] = future
@@ -374,6 +374,11 @@ class BoundMirrors(LinuxMirrorEngines):
             raise HostError(f"the disk of mirror {name} does not answer") from None
         except OSError as error:
             raise HostError(f"{error.filename or 'its disk'}: {error.strerror}") from error
+
+
+def _checkpoint_queue(name: str) -> str:
+    """Checkpoint writes have their own queue, so that a failover does not wait for them."""
+    return f"{name} (checkpoint)"
 
 
 def _would_grow_unchecked(plan: MirrorPlan, view: EngineView) -> bool:

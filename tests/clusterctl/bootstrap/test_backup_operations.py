@@ -6,6 +6,7 @@ import time
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 from unittest.mock import AsyncMock
 
 import pytest
@@ -69,6 +70,25 @@ async def test_a_restore_keeps_the_higher_of_each_checkpoint(tmp_path: Path) -> 
     await restored(found, into=new)
     stored = MirrorCheckpoints.from_bytes((await new.store.get(key)).value)
     assert stored.counts == {"a": 3, "b": 2, "c": 7}
+
+
+async def test_checkpoints_are_restored_before_agents_are_admitted(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    old, new, key, seen = connection(), connection(), KEYS.mirror_checkpoints("n2"), []
+    record = MirrorCheckpoints(nonce="n", counts={"a": 3})
+    await old.store.commit(Transaction((), (Put(key, record.to_bytes()),)))
+    found = await saved(old, tmp_path)
+
+    async def admit(_todo: object) -> None:
+        seen.append(MirrorCheckpoints.from_bytes((await new.store.get(key)).value).counts)
+
+    monkeypatch.setattr(restoring, "first_server", Mock(secure_first_server=AsyncMock()))
+    monkeypatch.setattr(restoring, "open_store", Mock(return_value=new.store))
+    monkeypatch.setattr(restoring, "_admit_agents", admit)
+    revival = restoring.revival_of(found)
+    await restoring.fill(Mock(backup=found, keys=KEYS, layout=Layout(tmp_path), revival=revival), 1)
+    assert seen == [{"a": 3}]
 
 
 @pytest.mark.parametrize("protected", [True, False])

@@ -1,6 +1,8 @@
 """A server that is reset to a snapshot, with data and metadata, does not pass as up to date."""
 
+import asyncio
 import os
+import threading
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -94,6 +96,28 @@ async def test_a_snapshot_that_lacks_writes_ends_the_lineage(server: Server, wri
     for _ in range(2):
         server.boot()
         assert await server.has_its_lineage() is not written
+
+
+async def test_a_slow_write_does_not_bring_a_retired_checkpoint_back(
+    server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    began, gate, write = threading.Event(), threading.Event(), mirror_checkpoints.replace_file
+
+    def slow_write(*arguments, **options) -> None:
+        began.set()
+        gate.wait()
+        write(*arguments, **options)
+
+    mirror_checkpoints.end_all_lineages(server.folder)
+    monkeypatch.setattr(mirror_checkpoints, "replace_file", slow_write)
+    writing = asyncio.create_task(server.write())
+    assert await asyncio.to_thread(began.wait, 60)
+    retiring = asyncio.create_task(server.mirrors.ensure(server.plan))
+    await asyncio.wait({retiring}, timeout=0.3)  # time to overtake the write, which it must not
+    gate.set()
+    await asyncio.gather(writing, retiring)
+    assert server.metadata != server.binding.metadata
+    assert not server.binding.checkpoint.exists()
 
 
 @pytest.mark.parametrize("reboots", [False, True])
