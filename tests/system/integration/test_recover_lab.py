@@ -181,6 +181,8 @@ def join_again(lab: LabUnderTest) -> None:
     if mirror()["state"] == "split-brain":
         clusterctl("mirror", "discard", "data", "--server", "n2", "--why", "n1 went on")
     is_in("in-sync")
+    # Mirror engines connect without their agents' sessions.
+    clusterctl("wait", "server/n2", "--for", "online", "--timeout", f"{WAIT_S:.0f}s")
     clusterctl("move", "db", "--to", "n2")
     assert rows(lab, "n2") == {"acknowledged", "afterwards"}
     assert serving(lab, "n1", "n2", "n3")[0] == ["n2"]
