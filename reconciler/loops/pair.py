@@ -350,7 +350,7 @@ class PairLoop:
         self._files.save_memory(step.memory)
         before, self._memory = self._memory, step.memory
         if not (before and step.memory and before.member == step.memory.member):
-            self._probes.forget()
+            self._probes.forget_member()
         self._announce(step.reason)
 
     async def _take(self, holder: Holder) -> None:

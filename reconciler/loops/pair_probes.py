@@ -20,6 +20,7 @@ SELDOM_S = 1.0
 OWN_MEMBER_TIMEOUT_S = 1.0
 REHEARSAL_TIMEOUT_S = 180.0
 REHEARSAL_BACKOFF_S = 900.0
+_UNCHECKED = SpareState(problem="its state has not been checked yet")
 
 
 class PairProbes:
@@ -31,7 +32,7 @@ class PairProbes:
         self._state, self._spare, self._reaches, self._on_result = state, spare, reaches, on_result
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self.findings = Findings()
-        self.spare = SpareState(problem="its state has not been checked yet")
+        self.spare = _UNCHECKED
         self.has_seen_spare = False
         self.quiet_since = self.heard_since = state.clock.now()
         self.rehearses = False
@@ -102,6 +103,12 @@ class PairProbes:
         self._cancel("compare", "unheard", "current")
         self._set(compared_at=NEVER, histories=Histories.UNKNOWN, peer_current_at=NEVER)
         self.forget_spare()
+
+    def forget_member(self) -> None:
+        """Also drop what was seen of the spare's files, which are those of a former member."""
+        self.forget()
+        self.spare, self.has_seen_spare = replace(_UNCHECKED, running=self.spare.running), False
+        self.rehearses, self._rehearse_at = False, NEVER
 
     def forget_spare(self) -> None:
         """Drop what was seen of the spare's process, which has just been started or stopped."""
