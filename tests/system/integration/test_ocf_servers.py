@@ -20,7 +20,14 @@ ADDRESS, DATA, IQN = "10.77.2.151", "/var/lib/served", "iqn.2026-01.org.example:
 FILL = f"""
 cd {DATA}
 mkdir -p conf logs temp webapps/ROOT
-cp /usr/share/tomcat10/etc/web.xml conf
+cat >conf/web.xml <<END
+<web-app>
+  <servlet><servlet-name>files</servlet-name>
+    <servlet-class>org.apache.catalina.servlets.DefaultServlet</servlet-class></servlet>
+  <servlet-mapping><servlet-name>files</servlet-name><url-pattern>/</url-pattern></servlet-mapping>
+  <welcome-file-list><welcome-file>index.html</welcome-file></welcome-file-list>
+</web-app>
+END
 cat >conf/server.xml <<END
 <Server port="8005" shutdown="SHUTDOWN"><Service name="Catalina">
   <Connector address="{ADDRESS}" port="8080"/>

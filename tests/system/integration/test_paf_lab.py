@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from clusterctl.lab import power
+from tests.support.lab.groups import events
 from tests.support.lab.lab_under_test import (
     SOURCE,
     LabUnderTest,
@@ -121,7 +122,8 @@ def all_can_take_over() -> None:
 def survives_a_promotion_by_hand(lab: LabUnderTest) -> None:
     all_can_take_over()
     as_postgres(lab, "n3", f"{PROGRAMS}/pg_ctl", "promote")
-    eventually(lambda: "promoted by hand" in instances()[2]["reason"], "n3 is demoted", WAIT_S)
+    eventually(lambda: "promoted by hand" in instances()[2]["reason"], "n3 is marked", WAIT_S)
+    eventually(lambda: bool(events("instance_demoted")), "n3 is demoted", WAIT_S)
     assert roles(lab) == "RPR"
     serves_all_writes(lab)
     # PAF would now prefer n3, for its higher timeline.
