@@ -26,10 +26,7 @@ def in_own_thread(call: Callable[[], _Result], name: str) -> Future[_Result]:
             except Exception as error:  # noqa: BLE001 - the caller gets it
                 outcome.set_exception(error)
 
-    try:
-        threading.Thread(target=run, name=name, daemon=True).start()
-    except RuntimeError as error:  # no memory, or the limit of tasks
-        outcome.set_exception(HostError(str(error)))
+    threading.Thread(target=run, name=name, daemon=True).start()
     return outcome
 
 
@@ -44,7 +41,10 @@ class BoundedReader:
         """Return the result of `work`. Raises `HostError` while it or an earlier read hangs."""
         while self._last is not None and not self._last.done():
             await self._until_done(self._last)
-        future = in_own_thread(work, "reader")
+        try:
+            future = in_own_thread(work, "reader")
+        except RuntimeError as error:  # no memory, or the limit of tasks
+            raise HostError(str(error)) from error
         self._last, self._deadline = future, time.monotonic() + self._timeout_s
         await self._until_done(future)
         return future.result()

@@ -7,7 +7,6 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock, Mock
-from unittest.mock import AsyncMock
 
 import pytest
 from click.testing import CliRunner

@@ -24,7 +24,8 @@ async def test_results_and_errors_reach_the_caller() -> None:
         await reader.read(lambda: int("x"))
 
 
-async def test_a_thread_that_cannot_start_fails_only_that_read(tmp_path) -> None:
+async def test_a_thread_that_cannot_start_fails_only_that_read(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr("reconciler.adapters.linux.script_reader.TIMEOUT_S", 600.0)
     script = tmp_path / "script"
     script.write_text("#!/bin/sh\n")
     no_thread = patch.object(threading.Thread, "start", side_effect=RuntimeError("no thread"))

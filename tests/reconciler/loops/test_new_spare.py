@@ -27,8 +27,8 @@ async def test_a_filled_copy_counts_only_for_its_member(members: list, is_ready:
         await loop._save_memory(SaveMemory(memory))
 
     await pair_with("a1")
-    loop._probes.spare = SpareState(ready=True)
+    loop._probes.spare = SpareState(ready=True, running=True)
     for member in members:
         await pair_with(member)
     seen = loop._view().spare
-    assert (seen.ready, not seen.problem) == (is_ready, is_ready)
+    assert (seen.ready, not seen.problem, seen.running) == (is_ready, is_ready, True)

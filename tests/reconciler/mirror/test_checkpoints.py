@@ -105,7 +105,7 @@ async def test_a_slow_write_does_not_bring_a_retired_checkpoint_back(
 
     def slow_write(*arguments, **options) -> None:
         began.set()
-        gate.wait()
+        gate.wait(120)
         write(*arguments, **options)
 
     mirror_checkpoints.end_all_lineages(server.folder)
