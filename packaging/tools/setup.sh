@@ -110,6 +110,8 @@ missing_packages() {
     smbd:samba smbclient:smbclient cupsfilter:cups mount.fuse3:fuse3 bindfs:bindfs; do
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
   done
+  have mkfs.xfs || printf 'xfsprogs '
+  have mkfs.btrfs || printf 'btrfs-progs '
   have debootstrap || printf 'debootstrap '
   for pair in promtool:prometheus snmptrapd:snmptrapd rsyslogd:rsyslog; do
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
