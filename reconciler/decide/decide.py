@@ -105,6 +105,7 @@ from specs.instances import is_instance, plain_name
 # A transaction also compares and reads back what it depends on; etcd's default limit is 128.
 WRITES_PER_DECISION = 25
 KEYS_OF_GROUPS = 100
+KEYS_OF_WRITES = 124
 
 Steps = Generator[Decision, None, Decision]
 """A decision computed in steps.
@@ -293,7 +294,9 @@ def _plan_groups(
             settled.note(case, plan)
         if plan.wake_at is not None:
             wake.append(plan.wake_at)
-    return WRITES_PER_DECISION
+    # A failed operation compares two keys.
+    room = max(0, KEYS_OF_WRITES - _compared(writes)) // 2
+    return min(WRITES_PER_DECISION, len(writes) + room)
 
 
 def _compared(writes: list[Write]) -> int:

@@ -42,7 +42,17 @@ def finish(
         result=record.result,
         who=record.who,
     )
-    return Write(keys.operation(record.id), record, stored.mod_revision, event)
+    depends = () if ok else _same_ownership(snapshot, keys, record.target)
+    return Write(keys.operation(record.id), record, stored.mod_revision, event, depends)
+
+
+def _same_ownership(snapshot: Snapshot, keys: Keys, target: str) -> tuple[tuple[str, int], ...]:
+    """Return the condition that no late commit has begun the operation since this snapshot."""
+    scope, _, name = target.partition("/")
+    if scope != "group" or keys.group(name) in snapshot.unreadable:
+        return ()
+    stored = snapshot.ownerships.get(name)
+    return ((keys.group(name), stored.mod_revision if stored else 0),)
 
 
 def running(keys: Keys, stored: Stored[Operation]) -> Write | None:

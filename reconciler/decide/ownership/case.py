@@ -195,6 +195,10 @@ def ownership_write(
         for rival in (*rivals(snapshot, name), *snapshot.specs.relations.bound_to(name)):
             there = snapshot.ownerships.get(rival)
             depends.append((keys.group(rival), there.mod_revision if there else 0))
+    asked = snapshot.operations.get(record.operation)
+    if asked is not None and (stored is None or stored.record.operation != record.operation):
+        # A late commit must not begin an operation that was refused or cancelled meanwhile.
+        depends.append((keys.operation(record.operation), asked.mod_revision))
     if stored is not None:
         record = record.model_copy(update={"resets": _resets(snapshot, stored.record, record)})
     former = stored.record.owner if stored else None
