@@ -5,7 +5,7 @@ from typing import ClassVar, Literal
 
 from reconciler.plugin import MonitorType, Site, type_field
 from reconciler.ports.domains import DomainState
-from reconciler.ports.host import HostError
+from reconciler.ports.host import HostError, NoThread
 from reconciler.ports.probes import ProbeUnavailable, Sample
 from reconciler.ports.virtual_machines import VirtualMachines
 from specs.declaration import monitor_field
@@ -90,6 +90,8 @@ class VirtualMachine(MonitorType):
         except TimeoutError:
             silent = "the guest agent" if self.sign == "guest-agent" else "the guest's heartbeat"
             return Sample(False, f"no response from {silent} within {self.timeout:g} s")
+        except NoThread as error:
+            return Sample(None, str(error))
         except HostError as error:
             return Sample(False, str(error))
         return Sample(True, "the guest's heartbeat is received")

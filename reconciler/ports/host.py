@@ -38,6 +38,10 @@ class HostError(Exception):
         self.output = output
 
 
+class NoThread(HostError):
+    """The call was not made, because the server lacks memory or is at its limit of tasks."""
+
+
 class DiskGone(HostError):
     """The named disk does not exist on this server, so this server cannot write to it."""
 

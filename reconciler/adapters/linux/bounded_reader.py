@@ -7,13 +7,13 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Any, TypeVar
 
-from reconciler.ports.host import HostError
+from reconciler.ports.host import HostError, NoThread
 
 _Result = TypeVar("_Result")
 
 
 def in_own_thread(call: Callable[[], _Result], name: str) -> Future[_Result]:
-    """Run the call in a dedicated thread.
+    """Run the call in a dedicated thread. Raises `NoThread`.
 
     In asyncio's pool, hanging calls would occupy all threads and prevent the agent from exiting.
     """
@@ -26,7 +26,10 @@ def in_own_thread(call: Callable[[], _Result], name: str) -> Future[_Result]:
             except Exception as error:  # noqa: BLE001 - the caller gets it
                 outcome.set_exception(error)
 
-    threading.Thread(target=run, name=name, daemon=True).start()
+    try:
+        threading.Thread(target=run, name=name, daemon=True).start()
+    except RuntimeError as error:
+        raise NoThread(str(error)) from error
     return outcome
 
 
@@ -41,10 +44,7 @@ class BoundedReader:
         """Return the result of `work`. Raises `HostError` while it or an earlier read hangs."""
         while self._last is not None and not self._last.done():
             await self._until_done(self._last)
-        try:
-            future = in_own_thread(work, "reader")
-        except RuntimeError as error:  # no memory, or the limit of tasks
-            raise HostError(str(error)) from error
+        future = in_own_thread(work, "reader")
         self._last, self._deadline = future, time.monotonic() + self._timeout_s
         await self._until_done(future)
         return future.result()

@@ -1,9 +1,13 @@
 """The monitor of virtual machines: what it makes of their state and of their guest."""
 
+from unittest.mock import patch
+
 import pytest
 
+from reconciler.adapters.linux.domains import LinuxDomains
 from reconciler.monitors.virtual_machine import VirtualMachine
 from reconciler.plugin import Site
+from reconciler.ports.domains import DomainClaim, DomainState
 from reconciler.ports.probes import ProbeUnavailable
 from tests.support.resources.memory_host import MemoryHost
 from tests.support.resources.places import Answers, driver_of, permit
@@ -49,3 +53,15 @@ async def test_another_resource_says_nothing() -> None:
     where, _ = await site()
     with pytest.raises(ProbeUnavailable, match="web is not a virtual-machine"):
         await monitor(resource="web").sample(where)
+
+
+@pytest.mark.parametrize("call", ["look", "ping"])
+async def test_a_thread_that_cannot_start_says_nothing_of_the_guest(tmp_path, call: str) -> None:
+    where, host = await site()
+    domains = host.virtual_machines.domains
+    domains.claim("mail", DomainClaim("mail", 1, started=True))
+    domains.set(DomainState.RUNNING)
+    setattr(domains, call, getattr(LinuxDomains(tmp_path), call))
+    with patch("threading.Thread.start", side_effect=RuntimeError("no thread")):
+        found = await monitor("guest-agent").sample(where)
+    assert (found.healthy, found.reason) == (None, "no thread")
