@@ -79,6 +79,11 @@ STAGES = (
     Stage("ci", "Lint, the quick tests and CI's acceptance jobs pass.", ".ci/run"),
     Stage("pythons", "The tests without labs pass on each Python.", "make test-pythons"),
     Stage(
+        "drivers",
+        "The monitors' quick tests pass with the database drivers, which `make test` lacks.",
+        _make("test-long", "-q -m 'not long' tests/reconciler/monitors"),
+    ),
+    Stage(
         "guards",
         "Each guard has a story that fails without it.",
         f"{_PYTHON} tests.simulation.guards --jobs 2 --write docs/evidence/guards.md",
