@@ -105,7 +105,7 @@ from specs.instances import is_instance, plain_name
 # A transaction also compares and reads back what it depends on; etcd's default limit is 128.
 WRITES_PER_DECISION = 25
 KEYS_OF_GROUPS = 100
-KEYS_OF_WRITES = 124
+KEYS_OF_WRITES = 124  # every commit compares four more
 
 Steps = Generator[Decision, None, Decision]
 """A decision computed in steps.
@@ -247,6 +247,9 @@ def _as_coordinator(
         power_on = plan_power_on(snapshot, keys, fences_requested(snapshot), room)
     writes.extend(power_on.writes)
     wake.extend(power_on.wake_at)
+    while limit > 1 and _compared(writes[:limit]) > KEYS_OF_WRITES:
+        # What is left out is planned again. Nothing is powered on without its record.
+        limit, power_on = min(limit - 1, len(writes) - len(power_on.writes)), PowerOnPlan()
     return replace(
         base,
         writes=tuple(writes[:limit]),
@@ -294,9 +297,7 @@ def _plan_groups(
             settled.note(case, plan)
         if plan.wake_at is not None:
             wake.append(plan.wake_at)
-    # A failed operation compares two keys.
-    room = max(0, KEYS_OF_WRITES - _compared(writes)) // 2
-    return min(WRITES_PER_DECISION, len(writes) + room)
+    return WRITES_PER_DECISION
 
 
 def _compared(writes: list[Write]) -> int:

@@ -1,7 +1,8 @@
 """Cancels an operation that has not taken effect yet.
 
 Only the coordinator cancels an operation, in the same decision that would otherwise carry it out.
-An operation reported as *cancelled* has therefore certainly not taken effect.
+An operation reported as *cancelled* has therefore not taken effect. The exception is the start of a
+group with instances: the group stays wanted, and only a stop ends them.
 """
 
 from dataclasses import dataclass
@@ -68,14 +69,14 @@ def why_not(snapshot: Snapshot, operation: Operation) -> str | Advice | None:
     if operation.kind is OperationKind.HOLD:
         text = "an agent hold cannot be cancelled; release it instead"
         return Advice(text, f"clusterctl agent release --server {name}")
+    if operation.kind in GROUP_KINDS:  # a full transaction can leave it pending after it began
+        stored = snapshot.ownerships.get(name)
+        begun = stored is not None and stored.record.operation == operation.id
+        return f"{operation.kind.value} {operation.target} has already begun" if begun else None
     if operation.phase is OperationPhase.PENDING:
         return None
     if operation.kind is OperationKind.FENCE_DRILL:
         return f"the fence drill of {name} has already begun; it ends by powering {name} on again"
-    if operation.kind in GROUP_KINDS:
-        stored = snapshot.ownerships.get(name)
-        begun = stored is not None and stored.record.operation == operation.id
-        return f"{operation.kind.value} {operation.target} has already begun" if begun else None
     if operation.kind is OperationKind.FENCE and slot_open(snapshot):
         slot = snapshot.fence_slot
         if slot is not None and slot.record.victim == name:

@@ -48,3 +48,10 @@ def test_many_refusals_fit_into_a_transaction_beside_a_grant_with_many_rivals() 
     assert 100 < len(compared(decision)) <= MAX_OPERATIONS - COMPARED_BY_EVERY_COMMIT
     scene.settle()
     assert [i for i, one in scene.snapshot().operations.items() if one.record.is_open] == ["01"]
+
+
+def test_an_operation_that_began_in_a_full_transaction_is_not_cancelled() -> None:
+    scene = Scene().group("web").own("n2", releasing=True, operation="01").status("n2", 1)
+    scene.operation(OperationKind.MOVE, "group/web")
+    decision = scene.operation(OperationKind.CANCEL, "operation/01", "02").decide()
+    assert result(decision, "02") == (OperationPhase.FAILED, "move group/web has already begun")
