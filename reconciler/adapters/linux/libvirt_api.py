@@ -6,13 +6,13 @@ safe because libvirt never changes its binary interface.
 """
 
 import ctypes
-import threading
 import weakref
 from collections.abc import Callable, Mapping
 from ctypes import byref, c_char_p, c_int, c_longlong, c_uint, c_ulong, c_ulonglong, c_void_p
 from functools import cache
 from typing import Any
 
+from reconciler.adapters.linux.bounded_reader import in_own_thread
 from reconciler.ports.host import HostError
 
 _NO_DOMAIN = 42
@@ -61,7 +61,7 @@ def _library() -> ctypes.CDLL:
         while library.virEventRunDefaultImpl() == 0:
             pass
 
-    threading.Thread(target=deliver_events, name="libvirt events", daemon=True).start()
+    in_own_thread(deliver_events, "libvirt events")
     return library
 
 
