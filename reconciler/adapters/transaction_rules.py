@@ -69,5 +69,14 @@ def may_still_hold(transaction: Transaction, found: Mapping[str, KeyValue | None
     return all(compare.mod_revision == 0 for compare in failed)
 
 
+def applies_only_once(transaction: Transaction) -> bool:
+    """Return whether no attempt of a transaction can succeed after one has succeeded.
+
+    One that only creates keys can, once they are deleted again.
+    """
+    written = {put.key for put in transaction.operations if isinstance(put, Put)}
+    return any(one.mod_revision and one.key in written for one in transaction.compares)
+
+
 def covers(delete: Delete, key: str) -> bool:
     return key.startswith(delete.key) if delete.prefix else key == delete.key

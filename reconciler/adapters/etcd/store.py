@@ -15,7 +15,12 @@ from reconciler.adapters.etcd.failure import AttemptFailed, Kind
 from reconciler.adapters.etcd.members import Members
 from reconciler.adapters.etcd.watch import Watch, WatchTiming
 from reconciler.adapters.etcd.wire import LeaseAnswer, Page, Wire, prefix_end
-from reconciler.adapters.transaction_rules import check_transaction, guard_value, may_still_hold
+from reconciler.adapters.transaction_rules import (
+    applies_only_once,
+    check_transaction,
+    guard_value,
+    may_still_hold,
+)
 from reconciler.ports.clock import Clock
 from reconciler.ports.store import (
     PAGE_KEYS,
@@ -139,11 +144,17 @@ class EtcdStore:
     async def commit(self, transaction: Transaction, *, timeout_s: float = 2.0) -> CommitResult:
         check_transaction(transaction)
         own_value = guard_value(transaction)
+        is_harmless = not transaction.operations
 
         async def send(wire: Wire, budget_s: float) -> CommitResult:
+            nonlocal is_harmless
             known = self._watermark.revision
-            answer = await wire.transact(transaction, budget_s)
+            answer = await wire.transact(transaction, budget_s, lambda: is_harmless)
             self._watermark.accept(answer.header, known)
+            if answer.succeeded:
+                is_harmless |= applies_only_once(transaction)
+            else:
+                is_harmless |= not may_still_hold(transaction, answer.found)
             held = answer.found.get(transaction.guard or "")
             if not answer.succeeded and held is not None and held.value == own_value:
                 return CommitResult(True, held.mod_revision)

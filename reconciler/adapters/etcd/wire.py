@@ -7,7 +7,7 @@ Every method is one attempt with its own timeout, and raises only `AttemptFailed
 
 import asyncio
 import os
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any
 
@@ -160,7 +160,7 @@ class Wire:
         With `revision` 0, the current revision is read.
         """
         request = rpc.RangeRequest(key=start, range_end=end, limit=limit, revision=revision)
-        answer = await _unary(self._kv.Range, request, timeout_s)
+        answer = await _abandonable(self._kv.Range, request, timeout_s)
         return Page(_header(answer), tuple(_key_value(kv) for kv in answer.kvs), answer.more)
 
     async def own_copy(self, start: bytes, end: bytes, timeout_s: float, revision: int = 0) -> Page:
@@ -187,7 +187,13 @@ class Wire:
         request = rpc.RangeRequest(key=key, count_only=True)
         return await _refusal_is_an_answer(_unary(self._kv.Range, request, timeout_s))
 
-    async def transact(self, transaction: Transaction, timeout_s: float) -> TransactionAnswer:
+    async def transact(
+        self,
+        transaction: Transaction,
+        timeout_s: float,
+        is_harmless: Callable[[], bool] = lambda: False,
+    ) -> TransactionAnswer:
+        """Send a transaction. `is_harmless` tells whether it can no longer change the store."""
         keys = list(dict.fromkeys(compare.key for compare in transaction.compares))
         if transaction.guard is not None and transaction.guard not in keys:
             keys.append(transaction.guard)
@@ -206,7 +212,7 @@ class Wire:
                 rpc.RequestOp(request_range=rpc.RangeRequest(key=key.encode())) for key in keys
             ],
         )
-        answer = await _unary(self._kv.Txn, request, timeout_s)
+        answer = await _abandonable(self._kv.Txn, request, timeout_s, is_harmless)
         found: dict[str, KeyValue | None] = {}
         if not answer.succeeded:
             for key, response in zip(keys, answer.responses, strict=True):
@@ -223,15 +229,9 @@ class Wire:
 
     async def keep_alive(self, lease: int, timeout_s: float) -> LeaseAnswer:
         """Renew a lease once. If it is gone, this fails with `LEASE_LOST`."""
-        # grpcio leaks each cancelled request, so an abandoned renewal runs to its timeout. Unlike a
-        # late write, a late renewal is harmless: it delays an expiry, and revives no lease.
+        # A late renewal is harmless: it delays an expiry, and revives no lease.
         request = rpc.LeaseKeepAliveRequest(ID=lease)
-        # The call begins here, because the channel may be closed before the task first runs.
-        call = self._keep_alive(request, timeout=timeout_s, metadata=_NEEDS_LEADER)
-        renewal = asyncio.create_task(_answer_to(call))
-        renewal.add_done_callback(_see)
-        await asyncio.wait({renewal})  # unlike `await renewal`, this passes no cancellation on
-        answer = renewal.result()
+        answer = await _abandonable(self._keep_alive, request, timeout_s)
         if answer is None:
             raise AttemptFailed(Kind.UNKNOWN, "the keep-alive stream ended")
         if answer.TTL <= 0:
@@ -371,6 +371,26 @@ async def _unary(
     method: Any, request: Any, timeout_s: float, metadata: tuple[Any, ...] = _NEEDS_LEADER
 ) -> Any:
     return await _answer_to(method(request, timeout=timeout_s, metadata=metadata))
+
+
+async def _abandonable(
+    method: Any, request: Any, timeout_s: float, is_harmless: Callable[[], bool] = lambda: True
+) -> Any:
+    """Make a call that runs on to its answer or timeout if the caller is cancelled.
+
+    grpcio leaks each cancelled request, so only one that could do harm is cancelled too.
+    """
+    # The call begins here, because the channel may be closed before the task first runs.
+    call = method(request, timeout=timeout_s, metadata=_NEEDS_LEADER)
+    answer = asyncio.create_task(_answer_to(call))
+    answer.add_done_callback(_see)
+    try:
+        await asyncio.wait({answer})  # unlike `await answer`, this passes no cancellation on
+    except asyncio.CancelledError:
+        if not is_harmless():
+            call.cancel()
+        raise
+    return answer.result()
 
 
 async def _answer_to(call: Any) -> Any:

@@ -1,4 +1,4 @@
-"""A lease renewal that is abandoned or refused keeps no memory."""
+"""A call that is abandoned or refused keeps no memory, unless it has to be cancelled."""
 
 import asyncio
 import ctypes
@@ -11,8 +11,11 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd.failure import AttemptFailed, Kind
+from reconciler.adapters.etcd.store import EtcdStore, StoreTiming
 from reconciler.adapters.etcd.wire import Wire
+from reconciler.ports.store import Put, Transaction, Unchanged
 from tests.reconciler.store.other_rules import Call, OtherRules, Stream
 from tests.support.lab.etcd_cluster import OWN_RELEASE, EtcdCluster, Release
 
@@ -86,9 +89,17 @@ async def cluster(etcd_clusters: Callable[[Release], EtcdCluster]) -> EtcdCluste
     return found
 
 
-async def test_an_abandoned_renewal_keeps_no_memory() -> None:
+HARMLESS = {
+    "renewal": lambda wire: wire.keep_alive(1, 0.2),
+    "read": lambda wire: wire.page(b"/a", None, 0.2),
+    "write": lambda wire: wire.transact(Transaction((), (Put("/a", b""),)), 0.2, lambda: True),
+}
+
+
+@pytest.mark.parametrize("call", HARMLESS)
+async def test_an_abandoned_call_keeps_no_memory(call: str) -> None:
     async with absent_member(refuses=False) as wire:
-        assert await kept_by_each(lambda: abandon(wire.keep_alive(1, 0.2))) < NOISE_BYTES
+        assert await kept_by_each(lambda: abandon(HARMLESS[call](wire))) < NOISE_BYTES
 
 
 @pytest.mark.parametrize("turns", [1, 2, 3])
@@ -131,3 +142,39 @@ async def test_a_renewal_that_ends_without_an_answer_proves_nothing(cluster: Etc
             await wire.keep_alive(1, DEADLINE_S)
         await wire.close(0)
     assert raised.value.kind is Kind.UNKNOWN
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("write", ["update", "stale update", "creation"])
+async def test_an_overtaken_write_is_cancelled_only_if_it_could_still_apply(
+    cluster: EtcdCluster, write: str
+) -> None:
+    key, gate, fates = f"/overtaken/{write}", asyncio.Event(), asyncio.Queue()
+    holds_next = False
+
+    async def hold(call: Call, requests: Stream, _context: Any) -> Stream:
+        nonlocal holds_next
+        if holds_next:
+            holds_next = False
+            try:
+                await gate.wait()
+            finally:
+                fates.put_nowait("ran on" if gate.is_set() else "cancelled")
+        async for answer in call(requests):
+            yield answer
+
+    timing = StoreTiming(attempt_s=600.0, patience_s=600.0)
+    async with OtherRules(cluster.endpoints[0], cluster.admin, {"KV/Txn": hold}) as member:
+        store, revision = EtcdStore.connect([member.url], None, MonotonicClock(), timing), 0
+        if write != "creation":
+            revision = (await store.commit(Transaction((), (Put(key, b"old"),)))).revision
+        holds_next = True
+        expected = revision - (write == "stale update")
+        change = Transaction((Unchanged(key, expected),), (Put(key, b"new"),), key)
+        assert (await store.commit(change)).succeeded == (write != "stale update")
+        await store.get(key)  # a cancellation would have arrived before this
+        if write != "creation":
+            gate.set()
+        fate = await asyncio.wait_for(fates.get(), DEADLINE_S)
+        await store.close()
+    assert fate == ("cancelled" if write == "creation" else "ran on")
