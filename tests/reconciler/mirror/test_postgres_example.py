@@ -21,11 +21,12 @@ pytestmark = [
 
 # overrides the time-out of all lab tests
 @pytest.mark.timeout(900)
-def test_every_acknowledged_row_survives_a_power_loss_and_the_way_back(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("tests.support.lab.lab_under_test.COMMAND_TIMEOUT_S", 800.0)
-    done = clusterctl("demo", "--data", "--dir", str(tmp_path / "lab"))
+def test_every_acknowledged_row_survives_a_power_loss_and_the_way_back(tmp_path: Path) -> None:
+    lab = str(tmp_path / "lab")
+    try:
+        done = clusterctl("demo", "--data", "--dir", lab, timeout_s=800.0)
+    finally:  # a demo that was killed at the timeout leaves its lab
+        clusterctl("lab", "down", "--dir", lab, check=False)
     assert "none is missing" in done.stdout
     assert "both sides are identical" in done.stdout
     assert "of 256 MiB were copied" in done.stdout
