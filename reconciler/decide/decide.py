@@ -240,6 +240,7 @@ def _as_coordinator(
     cares = (end_of_cordons, end_of_holds, end_of_promises, plan_mirror_records)
     ended = (write for care in cares for write in care(known, keys))
     writes.extend(w for w in ended if w.key not in changed)
+    before_steps = len(writes)
     writes.extend(plan_maintenance(known, keys, barrier, writes, limit))
     power_on = PowerOnPlan()
     if not fencing.results and not any(isinstance(w.record, FenceRecord) for w in writes):
@@ -248,8 +249,8 @@ def _as_coordinator(
     writes.extend(power_on.writes)
     wake.extend(power_on.wake_at)
     while limit > 1 and _compared(writes[:limit]) > KEYS_OF_WRITES:
-        # What is left out is planned again. Nothing is powered on without its record.
-        limit, power_on = min(limit - 1, len(writes) - len(power_on.writes)), PowerOnPlan()
+        # Steps of maintenance and power-ons are left out whole, and are planned again.
+        limit, power_on = min(limit - 1, before_steps), PowerOnPlan()
     return replace(
         base,
         writes=tuple(writes[:limit]),

@@ -3,6 +3,7 @@
 import pytest
 
 from reconciler.adapters.transaction_rules import MAX_OPERATIONS
+from reconciler.decide.actions import Write
 from reconciler.decide.records import OperationKind, OperationPhase
 from tests.support.decide.build import KEYS, Scene, granted, result
 
@@ -55,3 +56,12 @@ def test_an_operation_that_began_in_a_full_transaction_is_not_cancelled() -> Non
     scene.operation(OperationKind.MOVE, "group/web")
     decision = scene.operation(OperationKind.CANCEL, "operation/01", "02").decide()
     assert result(decision, "02") == (OperationPhase.FAILED, "move group/web has already begun")
+
+
+def test_a_step_of_maintenance_that_does_not_fit_is_left_out_whole(monkeypatch) -> None:
+    many = tuple((f"/other/{number}", 0) for number in range(120))
+    step = [Write("/step/1", None, 0), Write("/step/2", None, 0, depends=many)]
+    monkeypatch.setattr("reconciler.decide.decide.plan_maintenance", lambda *_: step)
+    decision = Scene().group("web").decide()
+    assert granted(decision).owner
+    assert "/step/1" not in compared(decision)
