@@ -166,7 +166,7 @@ class Wire:
     async def own_copy(self, start: bytes, end: bytes, timeout_s: float, revision: int = 0) -> Page:
         """Read the range from this member's local copy, with or without a leader."""
         request = rpc.RangeRequest(key=start, range_end=end, serializable=True, revision=revision)
-        answer = await _unary(self._kv.Range, request, timeout_s, metadata=())
+        answer = await _abandonable(self._kv.Range, request, timeout_s, metadata=())
         return Page(_header(answer), tuple(_key_value(kv) for kv in answer.kvs), answer.more)
 
     async def answers(self, key: bytes, timeout_s: float) -> Header | None:
@@ -176,7 +176,9 @@ class Wire:
         needs the root role in etcd 3.4.42 and newer, 3.5.28 to 3.5.31 and 3.6.0 to 3.6.11.
         """
         request = rpc.RangeRequest(key=key, serializable=True, count_only=True)
-        return await _refusal_is_an_answer(_unary(self._kv.Range, request, timeout_s, metadata=()))
+        return await _refusal_is_an_answer(
+            _abandonable(self._kv.Range, request, timeout_s, metadata=())
+        )
 
     async def follows(self, key: bytes, timeout_s: float) -> Header | None:
         """Check that this etcd member is in contact with a leader that has a quorum. Raise if not.
@@ -185,7 +187,7 @@ class Wire:
         because etcd confirms the leader before it checks permissions.
         """
         request = rpc.RangeRequest(key=key, count_only=True)
-        return await _refusal_is_an_answer(_unary(self._kv.Range, request, timeout_s))
+        return await _refusal_is_an_answer(_abandonable(self._kv.Range, request, timeout_s))
 
     async def transact(
         self,
@@ -212,7 +214,7 @@ class Wire:
                 rpc.RequestOp(request_range=rpc.RangeRequest(key=key.encode())) for key in keys
             ],
         )
-        answer = await _abandonable(self._kv.Txn, request, timeout_s, is_harmless)
+        answer = await _abandonable(self._kv.Txn, request, timeout_s, is_harmless=is_harmless)
         found: dict[str, KeyValue | None] = {}
         if not answer.succeeded:
             for key, response in zip(keys, answer.responses, strict=True):
@@ -243,7 +245,9 @@ class Wire:
 
         Some etcd releases allow this call only for the root user.
         """
-        answer = await _unary(self._maintenance.Status, rpc.StatusRequest(), timeout_s, metadata=())
+        answer = await _abandonable(
+            self._maintenance.Status, rpc.StatusRequest(), timeout_s, metadata=()
+        )
         return MemberStatus(
             _header(answer),
             answer.leader,
@@ -257,7 +261,7 @@ class Wire:
     ) -> tuple[Member, ...]:
         """Return the voting members. A pair's spare belongs to no server, so it is left out."""
         metadata = _NEEDS_LEADER if needs_leader else ()
-        answer = await _unary(
+        answer = await _abandonable(
             self._cluster.MemberList, rpc.MemberListRequest(), timeout_s, metadata
         )
         voters = (
@@ -373,23 +377,41 @@ async def _unary(
     return await _answer_to(method(request, timeout=timeout_s, metadata=metadata))
 
 
+class _Waiter(asyncio.Future[None]):
+    """Cancels a harmful call at once. One turn of the loop later, it may have been sent."""
+
+    def __init__(self, call: Any, is_harmless: Callable[[], bool]) -> None:
+        super().__init__()
+        self._call, self._is_harmless = call, is_harmless
+
+    def cancel(self, msg: Any = None) -> bool:
+        if not self._is_harmless():
+            self._call.cancel()
+        return super().cancel(msg)
+
+    def wake(self, answer: "asyncio.Future[Any]") -> None:
+        if not answer.cancelled():
+            answer.exception()  # or that of an abandoned call would be logged
+        if not self.done():
+            self.set_result(None)
+
+
 async def _abandonable(
-    method: Any, request: Any, timeout_s: float, is_harmless: Callable[[], bool] = lambda: True
+    method: Any,
+    request: Any,
+    timeout_s: float,
+    metadata: tuple[Any, ...] = _NEEDS_LEADER,
+    is_harmless: Callable[[], bool] = lambda: True,
 ) -> Any:
     """Make a call that runs on to its answer or timeout if the caller is cancelled.
 
     grpcio leaks each cancelled request, so only one that could do harm is cancelled too.
     """
     # The call begins here, because the channel may be closed before the task first runs.
-    call = method(request, timeout=timeout_s, metadata=_NEEDS_LEADER)
-    answer = asyncio.create_task(_answer_to(call))
-    answer.add_done_callback(_see)
-    try:
-        await asyncio.wait({answer})  # unlike `await answer`, this passes no cancellation on
-    except asyncio.CancelledError:
-        if not is_harmless():
-            call.cancel()
-        raise
+    call = method(request, timeout=timeout_s, metadata=metadata)
+    answer, waiter = asyncio.create_task(_answer_to(call)), _Waiter(call, is_harmless)
+    answer.add_done_callback(waiter.wake)
+    await waiter
     return answer.result()
 
 
@@ -398,12 +420,6 @@ async def _answer_to(call: Any) -> Any:
         return await call
     except _CALL_ERRORS as error:
         raise await _failure_of(call, error) from None
-
-
-def _see(answer: "asyncio.Future[Any]") -> None:
-    """Retrieve the exception of an abandoned call, so that it is not logged."""
-    if not answer.cancelled():
-        answer.exception()
 
 
 async def _refusal_is_an_answer(call: Awaitable[Any]) -> Header | None:

@@ -7,6 +7,7 @@ import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import asynccontextmanager, suppress
 from typing import Any
+from unittest.mock import Mock
 from urllib.parse import urlsplit
 
 import pytest
@@ -92,6 +93,7 @@ async def cluster(etcd_clusters: Callable[[Release], EtcdCluster]) -> EtcdCluste
 HARMLESS = {
     "renewal": lambda wire: wire.keep_alive(1, 0.2),
     "read": lambda wire: wire.page(b"/a", None, 0.2),
+    "probe": lambda wire: wire.answers(b"/a", 0.2),
     "write": lambda wire: wire.transact(Transaction((), (Put("/a", b""),)), 0.2, lambda: True),
 }
 
@@ -178,3 +180,14 @@ async def test_an_overtaken_write_is_cancelled_only_if_it_could_still_apply(
         fate = await asyncio.wait_for(fates.get(), DEADLINE_S)
         await store.close()
     assert fate == ("cancelled" if write == "creation" else "ran on")
+
+
+async def test_a_write_is_cancelled_in_the_same_turn_as_its_caller() -> None:
+    async with absent_member(refuses=False) as wire:
+        call = asyncio.Future()
+        wire._kv = Mock(Txn=Mock(return_value=call))
+        write = asyncio.create_task(wire.transact(Transaction((), (Put("/a", b""),)), DEADLINE_S))
+        await asyncio.sleep(0)
+        write.cancel()
+        assert call.cancelled()
+        await asyncio.wait({write})
