@@ -1,3 +1,3 @@
 """The agent of one server: makes decisions from a snapshot, and applies them to the server."""
 
-__version__ = "0.3.0.dev0"
+__version__ = "0.3.0"

@@ -8,7 +8,7 @@ clusterctl:
     clusterctl_name: demo
     clusterctl_private: 10.77.1.0/24
     clusterctl_public: 10.77.2.0/24  # optional
-    clusterctl_packages: [../../dist/clusterctl_0.3.0~dev0_amd64.deb]  # on the control node
+    clusterctl_packages: [../../dist/clusterctl_0.3.0_amd64.deb]  # on the control node
 
     # All optional:
     # clusterctl_specs: /srv/cluster                      # a folder of specs to apply
