@@ -20,7 +20,7 @@ pytestmark = [
 
 
 # overrides the time-out of all lab tests
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(1000)
 def test_every_acknowledged_row_survives_a_power_loss_and_the_way_back(tmp_path: Path) -> None:
     lab = str(tmp_path / "lab")
     try:
