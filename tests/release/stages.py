@@ -37,7 +37,7 @@ def _make(target: str, arguments: str) -> str:
 
 def _long_tests() -> tuple[Stage, ...]:
     """Return one stage for each large folder, so that an interruption costs little."""
-    marks = "-q -m 'long and not guest'"
+    marks = "-q --instafail -m 'long and not guest'"
     rest = " ".join(f"--ignore {folder}" for folder in _LONG)
     stages = (
         Stage(
@@ -97,7 +97,11 @@ STAGES = (
         f'make simulate-mirror SEEDS={SEED}:{{end}} ARGS="--jobs 2"',
     ),
     *_long_tests(),
-    Stage("guests", "The disk drivers work on Debian's kernel.", _make("guest-test", "-q tests")),
+    Stage(
+        "guests",
+        "The disk drivers work on Debian's kernel.",
+        _make("guest-test", "-q --instafail tests"),
+    ),
     Stage("table", "Every workload survives every event.", _make("acceptance", "--table")),
     Stage("table-pair", "So it does on a pair.", _make("acceptance", "--table --servers 2")),
     *(
