@@ -16,7 +16,7 @@ from contextlib import suppress
 from typing import Any, NoReturn
 
 from reconciler.probe.answer import OUTPUT_LIMIT, Answer, bad, good, unknown
-from reconciler.probe.result import Result, found
+from reconciler.probe.result import Result, found, timed_out
 from reconciler.runner import cgroup, launch, tree
 from reconciler.runner.output import Concealer, OutputLog
 
@@ -43,15 +43,19 @@ async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
     said = bytearray()
     loop.add_reader(result, _read, result, said, ended)
     try:
-        # The caller's timeout does not apply here: the result must mean that the process tree is
-        # gone.
-        await asyncio.shield(ended)
+        on_time, _ = await asyncio.wait({ended}, timeout=timeout_s)
     finally:
-        loop.remove_reader(result)
-        os.close(result)
-        os.close(leash)  # a holder that is still there kills its command now
-        await _reap(pid)
-    return _judge(bytes(said), settings, timeout_s)
+        try:
+            os.close(leash)  # a holder that is still there kills its command now
+            # The result must mean that the process tree is gone, even if that outlasts the timeout.
+            await _reap(pid)
+            with suppress(BlockingIOError):
+                while not ended.done():
+                    _read(result, said, ended)
+        finally:
+            loop.remove_reader(result)
+            os.close(result)
+    return _judge(bytes(said), settings, timeout_s) if said or on_time else timed_out(timeout_s)
 
 
 def _judge(said: bytes, settings: Mapping[str, Any], timeout_s: float) -> Answer:
@@ -72,6 +76,9 @@ def _judge(said: bytes, settings: Mapping[str, Any], timeout_s: float) -> Answer
         return bad(f"exit code {code}", output, code)
     if word == "timeout":
         reason = f"did not finish within {timeout_s:g} s; all its processes were killed"
+        return found(Result.TIMEOUT, reason, output)
+    if word == "unkillable":
+        reason = f"did not finish within {timeout_s:g} s; a process is still there after SIGKILL"
         return found(Result.TIMEOUT, reason, output)
     if word == "flood":
         return bad(f"the command wrote more than {FLOOD_LIMIT} bytes and was killed", output)
@@ -129,6 +136,8 @@ def _hold(settings: Mapping[str, Any], limit_s: float, answer: int, watched: int
         verdict, output = f"refused {error}".replace("\n", " "), b""
     with suppress(BaseException):
         _kill_all(place)
+        if verdict == "timeout 0" and _has_children():  # for example, in I/O on a hung disk
+            verdict = "unkillable 0"
         _write_all(answer, verdict.encode() + b"\n" + output)
     os._exit(0)
 

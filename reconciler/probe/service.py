@@ -64,6 +64,9 @@ PROBES: Mapping[str, Probe] = {
     "process-name": processes.by_name,
     "userspace": userspace.probe,
 }
+# `guarded` starts its timeout once the probe leaves the queue. Cancelling a command during its
+# cleanup would lose its exit code and output.
+_WITH_OWN_TIMEOUT = frozenset({*_OF_SERVICES, "command"})
 
 
 def main() -> None:
@@ -126,8 +129,7 @@ async def run(name: str, settings: Mapping[str, Any], timeout_s: float) -> Answe
     if probe is None:
         return unknown(f"there is no probe named {name!r}")
     try:
-        # `guarded` starts the timeout itself, once the probe leaves the queue.
-        async with asyncio.timeout(None if name in _OF_SERVICES else timeout_s):
+        async with asyncio.timeout(None if name in _WITH_OWN_TIMEOUT else timeout_s):
             return await probe(settings, timeout_s)
     except TimeoutError:
         return timed_out(timeout_s)
