@@ -5,6 +5,7 @@ import os
 import subprocess
 import sys
 import tarfile
+import time
 from collections.abc import Iterator
 from io import BytesIO
 from pathlib import Path
@@ -17,6 +18,7 @@ from tests.support.lab.lab_under_test import COMMAND_TIMEOUT_S, SOURCE, LabUnder
 
 FIRST_RELEASE, SECOND_RELEASE = "dc5d2a4", "a825891"
 PATIENCE_S = 90.0
+ENGINE_SETTINGS, OLD_PEER_TIMEOUT_S = "/run/clusterctl/mirrors/data/settings.json", 2.0
 # Rows on a mirrored disk: each one is on disk before it is counted in the file beside it.
 ROWS = """
 import os, struct, time
@@ -97,8 +99,11 @@ class UpgradedCluster(ClusterUnderTest):
 
     def restart_agent(self, server: str) -> None:
         """What runs must run on, and the server be as before."""
-        life, owner = self.last_run(), self.owner()
+        life, owner, began = self.last_run(), self.owner(), time.time()
+        boot = self.status(f"server/{server}")["bootId"]
         self.break_("kill", f"{server}/agent")
+        # The server stays online on the old agent's session.
+        self.wait_event("session_created", began, PATIENCE_S, boot_id=boot)
         self.wait_servers()
         self.ctl("wait", f"server/{server}", "--for", "online", "--timeout", "60s")
         self.beats_on(owner)
@@ -114,6 +119,21 @@ class UpgradedCluster(ClusterUnderTest):
         found = json.loads(answer.out) if answer.status == 0 else {}
         mirror = found[0] if isinstance(found, list) else found
         return len(mirror.get("holders", ())) == 2
+
+    def settled_secondary(self) -> str:
+        """Wait until the secondary can take over. An upgraded agent first restarts its engine."""
+        server = "n3" if self.owner("db") == "n2" else "n2"
+
+        def has_new_engine() -> bool:
+            code, text, _ = self.lab.run(server, "cat", ENGINE_SETTINGS)
+            return code == 0 and json.loads(text)["timeout_s"] > OLD_PEER_TIMEOUT_S
+
+        if server in self.upgraded:
+            self.eventually(has_new_engine, f"{server} has restarted its engine", PATIENCE_S)
+            for _ in range(2):  # the second row was written after the old engine had ended
+                self.rows_go_on()
+        self.eventually(self.is_in_sync, "both sides have all rows", PATIENCE_S)
+        return server
 
     def rows(self) -> int:
         """How many rows are on the disk, which must be every one that was counted."""

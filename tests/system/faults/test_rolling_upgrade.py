@@ -26,7 +26,7 @@ def test_server_by_server_to_this_release_and_back(cluster: UpgradedCluster) -> 
     for server in ("n3", "n2", "n1"):  # releases work side by side, also as owner and standby
         cluster.upgrade(server)
         cluster.move("web", server)
-        cluster.move("db", "n3" if cluster.owner("db") == "n2" else "n2")
+        cluster.move("db", cluster.settled_secondary())
         cluster.rows_go_on()
     takes_over_from_a_crash(cluster)
 
@@ -43,7 +43,7 @@ def test_server_by_server_to_this_release_and_back(cluster: UpgradedCluster) -> 
 
 def takes_over_from_a_crash(cluster: UpgradedCluster) -> None:
     """The owner of the rows crashes, and comes back with the first release."""
-    cluster.eventually(cluster.is_in_sync, "both sides have all rows", PATIENCE_S)
+    cluster.settled_secondary()
     owner = cluster.owner("db")
     cluster.break_("kill", owner)
     cluster.upgraded.discard(owner)

@@ -40,7 +40,6 @@ FOLDER, FILE = "/etc/shop", "/etc/shop/settings"
 PASSWORD = "a password of the old release"
 PORT = 7443
 PROGRAM = (sys.executable, "-m", "clusterctl.app")
-ENGINE_SETTINGS, OLD_PEER_TIMEOUT_S = "/run/clusterctl/mirrors/data/settings.json", 2.0
 SPECS = f"""
 apiVersion: clusterctl/v1
 kind: Resource
@@ -154,27 +153,11 @@ class Belongings:
             assert (me["name"], me["role"], me["groups"]) == ("ann", "operator", ["db"]), server
 
 
-def settled_secondary(cluster: UpgradedCluster) -> str:
-    """Wait until the secondary can take over. An upgraded agent first restarts its engine."""
-    server = "n3" if cluster.owner("db") == "n2" else "n2"
-
-    def has_new_engine() -> bool:
-        code, text, _ = cluster.lab.run(server, "cat", ENGINE_SETTINGS)
-        return code == 0 and json.loads(text)["timeout_s"] > OLD_PEER_TIMEOUT_S
-
-    if server in cluster.upgraded:
-        cluster.eventually(has_new_engine, f"{server} has restarted its engine", PATIENCE_S)
-        for _ in range(2):  # the second row was written after the old engine had ended
-            cluster.rows_go_on()
-    cluster.eventually(cluster.is_in_sync, "both sides have all rows", PATIENCE_S)
-    return server
-
-
 def hand_over(cluster: UpgradedCluster, belongings: Belongings | None) -> None:
     """Move `db` to its other server, with a change that was made just before."""
     if belongings:
         belongings.edit()
-    cluster.move("db", settled_secondary(cluster))
+    cluster.move("db", cluster.settled_secondary())
     cluster.rows_go_on()
     if belongings:
         belongings.assert_intact()
@@ -200,7 +183,7 @@ def finish_the_upgrade(cluster: UpgradedCluster) -> None:
 
 
 def crash_the_owner(cluster: UpgradedCluster) -> None:
-    settled_secondary(cluster)
+    cluster.settled_secondary()
     owner = cluster.owner("db")
     boot = cluster.status(f"server/{owner}")["bootId"]
     cluster.break_("kill", owner)
