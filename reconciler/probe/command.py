@@ -137,7 +137,7 @@ def _hold(settings: Mapping[str, Any], limit_s: float, answer: int, watched: int
     with suppress(BaseException):
         _kill_all(place)
         if verdict == "timeout 0" and _has_children():  # for example, in I/O on a hung disk
-            verdict = "unkillable 0"
+            verdict = "unkillable"
         _write_all(answer, verdict.encode() + b"\n" + output)
     os._exit(0)
 
