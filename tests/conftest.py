@@ -19,6 +19,10 @@ settings.load_profile("full")
 
 os.environ.pop("CLUSTERCTL_LANG", None)  # tests read English, whatever the developer does
 
+# A `make` that a test runs must behave like a user's, not like a sub-make of `make test`.
+for _name in ("MAKEFLAGS", "MFLAGS", "MAKELEVEL", "MAKEOVERRIDES", "ARGS"):
+    os.environ.pop(_name, None)
+
 # Some tests fork. gRPC's fork handler can wait forever if an earlier test has just closed a
 # channel, and no timeout interrupts it. No forked child uses gRPC.
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
