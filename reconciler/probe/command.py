@@ -47,7 +47,7 @@ async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
     finally:
         try:
             os.close(leash)  # a holder that is still there kills its command now
-            # The result must mean that the process tree is gone, even if that outlasts the timeout.
+            # The next action must not overlap this one, so the cleanup may outlast the timeout.
             await _reap(pid)
             with suppress(BlockingIOError):
                 while not ended.done():
@@ -55,7 +55,11 @@ async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
         finally:
             loop.remove_reader(result)
             os.close(result)
-    return _judge(bytes(said), settings, timeout_s) if said or on_time else timed_out(timeout_s)
+    answer = _judge(bytes(said), settings, timeout_s)
+    if on_time or answer.get("result") == Result.TIMEOUT:
+        return answer
+    # A late exit code does not count: a process that hangs in the kernel may have delayed it.
+    return {**timed_out(timeout_s), "output": answer["output"]}
 
 
 def _judge(said: bytes, settings: Mapping[str, Any], timeout_s: float) -> Answer:
@@ -78,7 +82,7 @@ def _judge(said: bytes, settings: Mapping[str, Any], timeout_s: float) -> Answer
         reason = f"did not finish within {timeout_s:g} s; all its processes were killed"
         return found(Result.TIMEOUT, reason, output)
     if word == "unkillable":
-        reason = f"did not finish within {timeout_s:g} s; a process is still there after SIGKILL"
+        reason = f"did not finish within {timeout_s:g} s; a process survived SIGKILL"
         return found(Result.TIMEOUT, reason, output)
     if word == "flood":
         return bad(f"the command wrote more than {FLOOD_LIMIT} bytes and was killed", output)
@@ -132,6 +136,8 @@ def _hold(settings: Mapping[str, Any], limit_s: float, answer: int, watched: int
         launch.become_subreaper()
         place = cgroup.create(f"{CGROUP_PREFIX}{os.getpid()}")
         verdict, output = _run(settings, deadline, watched, place)
+    except launch.LaunchTimeout:
+        verdict, output = "timeout 0", b""
     except BaseException as error:  # noqa: BLE001 - this process must end here in any case
         verdict, output = f"refused {error}".replace("\n", " "), b""
     with suppress(BaseException):
@@ -174,6 +180,7 @@ def _run(
         write,
         place,
         _input(settings["input"]) if "input" in settings else None,
+        max(0.0, deadline - time.monotonic()),
     )
     os.close(write)
     child = os.pidfd_open(pid)

@@ -1,8 +1,8 @@
 """Reads JSON-line requests from the agent, runs the probes, and responds to each by its ID.
 
 A request is {"id", "probe", "settings", "timeout"}, and an answer is {"id", "healthy", "reason",
-"output"}. {"cancel": id} cancels a probe without an answer. Probes run concurrently, and each is
-cancelled at its timeout. The process exits when the agent closes the connection.
+"output"}. {"cancel": id} cancels a probe without an answer. Probes run concurrently, and each
+has a timeout. The process exits when the agent closes the connection.
 """
 
 import asyncio
@@ -65,7 +65,7 @@ PROBES: Mapping[str, Probe] = {
     "userspace": userspace.probe,
 }
 # `guarded` starts its timeout once the probe leaves the queue. Cancelling a command during its
-# cleanup would lose its exit code and output.
+# cleanup would lose its output.
 _WITH_OWN_TIMEOUT = frozenset({*_OF_SERVICES, "command"})
 
 

@@ -25,6 +25,10 @@ class LaunchError(Exception):
     """The program could not be executed. The message says why."""
 
 
+class LaunchTimeout(LaunchError):
+    """The start of the program hung, for example on a dead network mount."""
+
+
 @dataclass(frozen=True)
 class Identity:
     """The user and groups that a program runs as. A field that is None keeps the supervisor's."""
@@ -78,6 +82,7 @@ def launch(
     output: int,
     cgroup: str | None,
     stdin: int | None = None,
+    timeout_s: float = LAUNCH_TIMEOUT_S,
 ) -> int:
     """Execute a program, and return its pid once it runs.
 
@@ -94,7 +99,7 @@ def launch(
                 os.write(answer, _sentence(error, command[0], directory).encode()[:4000])
         os._exit(127)
     os.close(answer)
-    ready, _, _ = select.select([report], [], [], LAUNCH_TIMEOUT_S)
+    ready, _, _ = select.select([report], [], [], timeout_s)
     problem = (
         os.read(report, 4096).decode(errors="replace") if ready else "the program's start timed out"
     )
@@ -104,7 +109,7 @@ def launch(
             os.kill(pid, signal.SIGKILL)
         with suppress(ChildProcessError):
             os.waitpid(pid, 0)
-        raise LaunchError(problem)
+        raise LaunchError(problem) if ready else LaunchTimeout(problem)
     return pid
 
 
