@@ -180,7 +180,8 @@ def _run(
         write,
         place,
         _input(settings["input"]) if "input" in settings else None,
-        max(0.0, deadline - time.monotonic()),
+        timeout_s=max(0.0, deadline - time.monotonic()),
+        cancel_on=(watched,),
     )
     os.close(write)
     child = os.pidfd_open(pid)

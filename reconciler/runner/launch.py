@@ -83,10 +83,12 @@ def launch(
     cgroup: str | None,
     stdin: int | None = None,
     timeout_s: float = LAUNCH_TIMEOUT_S,
+    cancel_on: tuple[int, ...] = (),
 ) -> int:
     """Execute a program, and return its pid once it runs.
 
-    If this raises `LaunchError`, nothing runs.
+    A readable descriptor in `cancel_on` ends the wait like the timeout. If this raises
+    `LaunchError`, nothing runs.
     """
     report, answer = os.pipe2(os.O_CLOEXEC)
     pid = os.fork()
@@ -99,7 +101,7 @@ def launch(
                 os.write(answer, _sentence(error, command[0], directory).encode()[:4000])
         os._exit(127)
     os.close(answer)
-    ready, _, _ = select.select([report], [], [], timeout_s)
+    ready = report in select.select([report, *cancel_on], [], [], timeout_s)[0]
     problem = (
         os.read(report, 4096).decode(errors="replace") if ready else "the program's start timed out"
     )

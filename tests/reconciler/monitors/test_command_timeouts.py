@@ -1,4 +1,4 @@
-"""A command whose start or cleanup hangs has timed out, and keeps its output.
+"""A command whose launch or cleanup hangs has timed out, and keeps its output.
 
 Each probe runs in a new process, because it forks. The faults replace a step of its supervisor.
 """
@@ -27,10 +27,14 @@ print(json.dumps(asyncio.run(service.run("command", dict(command=["true"]), {tim
 """
 
 
-def timed_out(fault, timeout_s=0.1):
+def answer_with(fault, timeout_s):
     program = [sys.executable, "-c", PROGRAM.format(fault=fault, timeout_s=timeout_s)]
     output = subprocess.check_output(program, cwd=Path(__file__).parents[3], timeout=300)
-    answer = json.loads(output)
+    return json.loads(output)
+
+
+def timed_out(fault, timeout_s=0.1):
+    answer = answer_with(fault, timeout_s)
     assert (answer["healthy"], answer["result"], answer.get("code")) == (False, "timeout", None)
     return answer
 
@@ -48,9 +52,27 @@ def test_a_late_refusal_is_not_unknown():
     assert "no answer within" in timed_out("reports_late('refused no such user')")["reason"]
 
 
-def test_a_start_that_hangs_is_not_unknown():
+def test_a_launch_that_hangs_is_not_unknown():
     answer = timed_out("launch._become = lambda *_: time.sleep(600)", timeout_s=1.0)
     assert "did not finish within 1 s" in answer["reason"]
+
+
+def test_a_launch_has_the_whole_timeout():
+    fault = """
+def refuse(*_, timeout_s, **__):
+    raise launch.LaunchError(timeout_s)
+launch.launch = refuse
+"""
+    assert 3000 < float(answer_with(fault, 3600)["reason"]) < 3600
+
+
+def test_a_launch_that_hangs_is_killed_when_the_probe_stops_waiting():
+    fault = """
+launch._become = lambda *_: time.sleep(200)
+fork = command._fork_holder
+command._fork_holder = lambda settings, _: fork(settings, 3600)
+"""
+    assert "all its processes were killed" in timed_out(fault)["reason"]
 
 
 def test_a_supervisor_that_never_reports():
