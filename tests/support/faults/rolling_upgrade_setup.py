@@ -4,10 +4,8 @@ import json
 import os
 import subprocess
 import sys
-import tarfile
 import time
 from collections.abc import Iterator
-from io import BytesIO
 from pathlib import Path
 
 import pytest
@@ -72,8 +70,14 @@ def unpacked(release: str, directory: Path) -> Path:
     )
     if done.returncode:
         pytest.skip(f"the history has no {release}: git fetch --unshallow")
-    with tarfile.open(fileobj=BytesIO(done.stdout)) as files:
-        files.extractall(directory, filter="data")
+    directory.mkdir(parents=True, exist_ok=True)
+    # `tarfile` has no extraction filters in Debian 12's Python, and warns without one from 3.12 on.
+    subprocess.run(
+        ["tar", "-x", "--no-same-owner", "--no-same-permissions", "-C", str(directory)],
+        input=done.stdout,
+        timeout=COMMAND_TIMEOUT_S,
+        check=True,
+    )
     (directory / ".tools").symlink_to(SOURCE / ".tools")
     return directory
 

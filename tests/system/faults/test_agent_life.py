@@ -1,10 +1,7 @@
 """Agents come and go: crash loops, maintenance under a hold, a rolling upgrade from an older
 version. What they started runs on, and nobody is fenced for it."""
 
-import io
-import subprocess
 import sys
-import tarfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,7 +12,7 @@ from tests.support.faults import marks
 from tests.support.faults.cluster_under_test import SERVERS, ClusterUnderTest, now_wall
 from tests.support.faults.history import Run
 from tests.support.faults.marks import TIMEOUT_S
-from tests.support.lab.lab_under_test import SOURCE
+from tests.support.faults.rolling_upgrade_setup import unpacked
 
 pytestmark = marks.long
 
@@ -120,21 +117,6 @@ def test_a_held_server_that_falls_silent_is_fenced_all_the_same(whole: ClusterUn
 # -- upgrade -------------------------------------------------------------------------------------
 
 
-def _unpack_previous(cluster: ClusterUnderTest) -> None:
-    """The older version, where the servers see it as /srv/previous."""
-    done = subprocess.run(
-        ["git", "archive", PREVIOUS, "reconciler", "specs"],
-        cwd=SOURCE,
-        capture_output=True,
-        timeout=60,
-        check=False,
-    )
-    if done.returncode:
-        pytest.skip(f"commit {PREVIOUS} is not in this checkout: {done.stderr.decode()[:200]}")
-    with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
-        archive.extractall(cluster.shared / "previous", filter="data")
-
-
 def _start_previous(cluster: ClusterUnderTest, server: str) -> None:
     command = f"exec {sys.executable} -m reconciler.agent >>/var/log/clusterctl/previous.log 2>&1"
     environment = ("env", "PYTHONPATH=/srv/previous", "setsid", "-f")
@@ -145,7 +127,7 @@ def _start_previous(cluster: ClusterUnderTest, server: str) -> None:
 def test_agents_are_replaced_one_by_one_and_no_service_notices(whole: ClusterUnderTest) -> None:
     """Everything starts under the older version, its pulses too; then each agent is replaced while
     the others still run the older one."""
-    _unpack_previous(whole)
+    unpacked(PREVIOUS, whole.shared / "previous")  # /srv/previous on the servers
     # The older version knows no `stallTolerance`. Any other timing turns the tolerance off too.
     spec = whole.lab.directory / "specs" / "cluster.yaml"
     spec.write_text(spec.read_text().replace("stallTolerance: 0s", "deadMan: 6s"))
