@@ -371,6 +371,9 @@ class Snapshot:
     the end of a server's session was seen. Since `complete_since`, this server cannot have missed a
     change (None: it may have).
 
+    All records under run/ are known up to `run_revision` (None: they were all read at once). Single
+    ones may be newer, since a failed transaction returns those that it compared.
+
     `reread_due` means that the store was unreachable for long since its records were read, so they
     may be outdated, and others may have decided since. `unreadable` are keys whose record this
     version cannot read (a newer schema, or damage). Those records are missing in the maps, but must
@@ -398,6 +401,7 @@ class Snapshot:
     proof_at: float = float("-inf")
     stood_still_at: float = float("-inf")
     revision: int = 0
+    run_revision: int | None = None
     reread_due: bool = False
     sessions: Mapping[str, Stored[Session]] = field(default_factory=dict)
     absent_since: Mapping[str, float] = field(default_factory=dict)

@@ -361,6 +361,7 @@ class AgentState:
             proof_at=self._newest_proof(view),
             stood_still_at=self.stood_still_at,
             revision=self.cache.revision,
+            run_revision=self.cache.run_revision,
             reread_due=self.reread_due,
             complete_since=self.cache.complete_since,
             coordinator=singles["coordinator"],

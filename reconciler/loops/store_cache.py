@@ -68,7 +68,7 @@ class StoreCache:
         self.unreadable: dict[str, int] = {}
         # Deleted keys with their last revision, so that a late batch cannot bring them back.
         self._gone: dict[str, int] = {}
-        self._watched = 0  # the revision up to which the watch of run/ has reported everything
+        self.run_revision = 0  # the watch of run/ has reported everything up to this revision
 
     async def follow_run(self) -> None:
         """Watch the keys under run/ forever. Raises only `Denied`."""
@@ -76,7 +76,7 @@ class StoreCache:
             if batch.listed:
                 self.begin_anew()
             if batch.stale_reason is None:
-                self._watched = batch.revision
+                self.run_revision = batch.revision
             self._take(batch)
             if batch.stale_reason is None:
                 self.fresh_at = self._clock.now()
@@ -145,7 +145,7 @@ class StoreCache:
                 self.absent_since[path[2]] = self._clock.now()
             self._assign(path, None)
             return
-        if held is None and revision < self._watched:
+        if held is None and revision < self.run_revision:
             return  # a late answer: the watch has seen the key deleted, and will not say so again
         if item.mod_revision <= (held if held is not None else self._gone.get(key, 0)):
             return

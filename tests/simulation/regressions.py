@@ -141,4 +141,5 @@ SEEDS: tuple[tuple[int, str], ...] = (
     (3253, "a server got its first proof six seconds after its start: not a fault"),
     (311, "a server had no proof in the store that had just been restored: not a fault"),
     (703, "a stop of before the calm was stored after its last start: not a fault"),
+    (125664067, "a lagging watch made an executor seem rebooted, and a second fence began"),
 )

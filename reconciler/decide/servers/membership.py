@@ -138,6 +138,18 @@ def session_of(snapshot: Snapshot, server: str) -> Stored[Session] | None:
     return session
 
 
+def session_may_predate(snapshot: Snapshot, server: str, revision: int) -> bool:
+    """Return whether the server's cached session, or its absence, may be older than `revision`.
+
+    If so, a record of that revision may name a later boot or session than the cached one, and a
+    difference between the two does not show that the named one has ended.
+    """
+    if snapshot.run_revision is None or snapshot.run_revision >= revision:
+        return False
+    session = snapshot.sessions.get(server)
+    return session is None or session.mod_revision < revision
+
+
 def common_schema(snapshot: Snapshot) -> int:
     """Return the schema version for new records: the newest that all running agents can read."""
     read = [stored.record.reads_schema for stored in snapshot.sessions.values()]
@@ -243,15 +255,15 @@ def slot_end(slot: Stored[FenceIntent]) -> float:
 def _executor_is_over(snapshot: Snapshot, slot: Stored[FenceIntent]) -> bool:
     """Return whether the server that carries out the fence has rebooted or lost its session."""
     intent, session = slot.record, snapshot.sessions.get(slot.record.executor)
+    if session_may_predate(snapshot, intent.executor, slot.mod_revision):
+        return False
     boot = intent.executor_boot
     if session is not None and boot and session.record.boot_id != boot:
         return True
     if intent.counts_from is not None and not intent.ends_with_session:
         return False  # an agent of the released version sends until its time is over
     key = Keys(snapshot.specs.cluster.metadata.name).session(intent.executor)
-    if snapshot.revision < slot.mod_revision or unreadable(snapshot, key) is not None:
-        return False  # its session may be newer than what is known here
-    if not intent.executor_incarnation:
+    if unreadable(snapshot, key) is not None or not intent.executor_incarnation:
         return False
     return session is None or session.record.incarnation != intent.executor_incarnation
 

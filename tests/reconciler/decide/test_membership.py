@@ -1,5 +1,7 @@
 """Who is here, who is suspected, and who may decide."""
 
+from dataclasses import replace
+
 import pytest
 
 from reconciler.decide.records import FenceOutcome
@@ -160,12 +162,29 @@ def test_an_executor_without_its_session_frees_the_slot(scene: Scene, is_open: b
     assert slot_open(scene.snapshot()) is is_open
 
 
-def test_a_session_that_is_not_known_here_yet_is_not_gone() -> None:
-    """The slot can come before it: found by a write that failed."""
+@pytest.mark.parametrize(
+    "scene",
+    [
+        Scene().slot("n3", "n2", ends_with_session=True).no_session("n2"),
+        Scene().slot("n3", "n2", ends_with_session=True, executor_incarnation="later"),
+        Scene().slot("n3", "n2", executor_boot="n2-boot-2"),
+    ],
+)
+def test_a_session_that_may_be_older_than_the_slot_does_not_free_it(scene: Scene) -> None:
+    """A failed transaction returns the slot before the watch reports the executor's session."""
+    snapshot, written = scene.snapshot(), scene.fence_slot.mod_revision
+    assert slot_open(replace(snapshot, run_revision=written - 1))
+    assert not slot_open(replace(snapshot, run_revision=written))
+
+
+def test_a_later_boot_frees_the_slot_while_the_watch_lags() -> None:
+    snapshot = Scene().slot("n3", "n2", executor_boot="n2-boot-0").snapshot()
+    later = replace(snapshot.sessions["n2"], mod_revision=snapshot.revision + 1)
+    assert not slot_open(replace(snapshot, run_revision=0, sessions={"n2": later}))
+
+
+def test_an_unreadable_session_does_not_free_the_slot() -> None:
     scene = Scene().slot("n3", "n2", ends_with_session=True).no_session("n2")
-    scene.revision -= 1
-    assert slot_open(scene.snapshot())
-    scene.revision += 1
     scene.unreadable.add(KEYS.session("n2"))
     assert slot_open(scene.snapshot())
 
