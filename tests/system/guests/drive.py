@@ -35,6 +35,8 @@ from tests.support.resources.places import REGISTRY, RealClock
 RUN = Path("/run/clusterctl")
 KEY = Path("/run/cluster-key")
 SERVERS = {f"n{number}": {"private": f"10.77.0.{number}"} for number in (1, 2)}
+OBSERVE_TIMEOUT_S = 120.0
+"""Replaces the types' own timeouts: an emulated guest can take seconds to start one program."""
 
 
 def _port() -> int:
@@ -156,6 +158,7 @@ class Drive:
         for name, resource in specs.resources.items():
             self._specs[name] = resource
             assert isinstance(resource.spec, ResourceType)
+            type(resource.spec).observe_timeout = OBSERVE_TIMEOUT_S
             place = Place(
                 name=name,
                 group=resource.spec.group,

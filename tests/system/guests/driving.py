@@ -11,7 +11,6 @@ from tests.support.guests.line import Line
 
 START_LIMIT_S = 180.0
 ORDER_LIMIT_S = 240.0
-LOOKS = 5
 
 
 class Refused(Exception):
@@ -115,11 +114,8 @@ class Driving:
         self.do("deactivate", name=name, epoch=epoch)
 
     def observe(self, name: str) -> dict[str, Any]:
-        """On a slow machine a look may take longer than it may: then it is made again."""
-        for _ in range(LOOKS):
-            found: dict[str, Any] = self.do("observe", name=name)
-            if found["state"] != "unknown":
-                break
+        found: dict[str, Any] = self.do("observe", name=name)
+        assert found["state"] != "unknown", found["reason"]
         return found
 
     def state(self, name: str) -> str:
