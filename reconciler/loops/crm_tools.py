@@ -27,7 +27,7 @@ from reconciler.decide.roles.tools import (
     may_only_score_itself,
     right_to_write,
 )
-from reconciler.decide.servers.membership import hears_majority
+from reconciler.decide.servers.membership import hears_majority, same_session
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.owned_records import TIMEOUT_S, NotRead, read_record
 from reconciler.loops.state import AgentState
@@ -132,11 +132,17 @@ async def store_change(state: AgentState, snapshot: Snapshot, resource: str, cha
     key = state.keys.attributes(change.where)
     problem = "other writers keep changing the same attributes"
     for _ in range(TRIES):
-        if (rights := right_to_write(state.snapshot() or snapshot, resource)) is None:
+        snapshot = state.snapshot() or snapshot
+        if (rights := right_to_write(snapshot, resource)) is None:
             return "this server's instance has been deposed"
+        # Only a current session of another boot may drop the attributes that last until a reboot.
+        boot = _boot_of(snapshot, change.where)
+        if change.where != CLUSTER:
+            rights = (*rights, same_session(snapshot, state.keys, change.where))
         try:
             revision, known = await read_record(state, key, Attributes)
-            new = changed(known or Attributes(), change, _boot_of(snapshot, change.where))
+            old = known or Attributes()
+            new = changed(old, change, boot or old.boot_id)
             if known is not None and new == known:
                 return ""
             value = new.model_copy(update={"nonce": state.nonce()}).to_bytes()

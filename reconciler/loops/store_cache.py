@@ -1,7 +1,8 @@
 """Keeps this server's cache of the store's records under run/ and status/.
 
 etcd watches update it. It may be stale, so every record that a decision's safety depends on is
-compared again in the transaction.
+compared again in the transaction. Records can differ in age: status/ has its own watch, and a
+failed transaction updates those that it compared.
 """
 
 import asyncio

@@ -6,7 +6,7 @@ run before does not wait for this check: an unresponsive server must not delay a
 
 from dataclasses import dataclass
 
-from reconciler.decide.servers.membership import session_of
+from reconciler.decide.servers.membership import is_heard_in_boot, session_of
 from reconciler.decide.snapshot import Snapshot, resource_digest
 from specs.resource import Resource
 
@@ -39,14 +39,15 @@ class Elsewhere:
 def elsewhere(snapshot: Snapshot | None, resource: str, spec: object = None) -> Elsewhere:
     """Return whether the resource already runs on the group's other servers.
 
-    Only servers with a session are considered. `spec` is the version of the resource's spec that
+    Only servers with a session are waited for. `spec` is the version of the resource's spec that
     the caller uses, which may be older than the current version.
     """
     found = snapshot.specs.resources.get(resource) if snapshot is not None else None
     if snapshot is None or found is None:
         return Elsewhere()
     runs, unknown, silent = list[str](), list[str](), list[str]()
-    for server in snapshot.specs.servers_of(found.spec.group):
+    servers = snapshot.specs.servers_of(found.spec.group)
+    for server in servers:
         session, said = session_of(snapshot, server), snapshot.readiness.get(server)
         if server == snapshot.me or session is None:
             continue
@@ -59,7 +60,16 @@ def elsewhere(snapshot: Snapshot | None, resource: str, spec: object = None) -> 
     if has_run(snapshot, found.spec.group, resource):
         proven = is_proven(snapshot, resource, spec)
         return Elsewhere(is_new=False, strays=tuple(runs), is_proven=proven)
+    runs += (server for server in servers if _runs_without_session(snapshot, server, resource))
     return Elsewhere(tuple(runs), tuple(unknown), tuple(silent))
+
+
+def _runs_without_session(snapshot: Snapshot, server: str, resource: str) -> bool:
+    """Return whether a live boot has reported the resource, but no session of it is known here."""
+    session, said = session_of(snapshot, server), snapshot.readiness.get(server)
+    if said is None or (session is not None and session.record.boot_id == said.boot_id):
+        return False
+    return resource in said.running and is_heard_in_boot(snapshot, server, said.boot_id)
 
 
 def _was_stopped(snapshot: Snapshot, server: str, resource: Resource) -> bool:

@@ -12,8 +12,8 @@ from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records import Session
 from reconciler.decide.records.strays import StrayReport
 from reconciler.decide.servers.membership import (
+    is_heard_in_boot,
     proven_off,
-    reachable_peers,
     session_of,
     session_proven,
 )
@@ -68,11 +68,11 @@ def standby_reports(
         report, session = snapshot.strays.get(server), session_of(snapshot, server)
         if server == snapshot.me or report is None or proven_off(snapshot, server, report.boot_id):
             continue
-        peer = reachable_peers(snapshot).get(server)
-        if session is not None and is_current(report, session.record):
-            yield report
-        elif session is None and peer is not None and peer.boot_id == report.boot_id:
-            # Its agent is down and checks nothing, but the strays that it found keep running.
+        if session is not None and session.record.boot_id == report.boot_id:
+            if is_current(report, session.record):
+                yield report
+        elif is_heard_in_boot(snapshot, server, report.boot_id):
+            # Its agent may be down and check nothing, but the strays that it found keep running.
             unverified = report.unverified if after_pause else ()
             yield report.model_copy(update={"pending": (), "unverified": unverified})
 

@@ -15,7 +15,7 @@ from reconciler.decide.records.maintenance import (
     ProcedureStep,
 )
 from reconciler.decide.servers.drain import cordon_of, own_groups_on
-from reconciler.decide.servers.membership import session_of
+from reconciler.decide.servers.membership import same_session, session_of
 from reconciler.decide.servers.store_life import generation
 from reconciler.decide.snapshot import Snapshot, Stored
 from specs.scalars import format_duration
@@ -95,7 +95,10 @@ class Progress:
 
     def _write(self, event: Reason | None = None, **changes: Any) -> list[Write]:
         record = self.procedure.model_copy(update=changes)
-        return [Write(self.keys.procedure(CLUSTER), record, self.stored.mod_revision, event)]
+        rebooted = filter(self.has_rebooted, sorted(self.procedure.boots))
+        depends = tuple(same_session(self.snapshot, self.keys, server) for server in rebooted)
+        key = self.keys.procedure(CLUSTER)
+        return [Write(key, record, self.stored.mod_revision, event, depends)]
 
     def guarded(self, writes: list[Write]) -> list[Write]:
         """Return `writes`, made conditional on the procedure's record being unchanged.

@@ -11,7 +11,7 @@ from reconciler.decide.ownership.placement import Owners, Placing, rivals
 from reconciler.decide.ownership.relations import Places
 from reconciler.decide.ownership.retry import HOUR_S, STEADY_S, counted, repeated_losses
 from reconciler.decide.ownership.waits import Wait
-from reconciler.decide.ownership.withheld import why_withheld
+from reconciler.decide.ownership.withheld import why_withheld, withheld_depends
 from reconciler.decide.records import (
     Candidate,
     CauseCode,
@@ -25,7 +25,7 @@ from reconciler.decide.records import (
     Verdict,
 )
 from reconciler.decide.roles.instances import eligibility_keys, has_one_primary, score
-from reconciler.decide.servers.membership import session_of, unreadable
+from reconciler.decide.servers.membership import same_session, session_of, unreadable
 from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import is_recent
@@ -187,8 +187,8 @@ def ownership_write(
     release = snapshot.releases.get(name)
     depends = [(keys.release(name), release.mod_revision if release else 0)]
     if record.owner is not None and (stored is None or record.epoch != stored.record.epoch):
-        session = snapshot.sessions.get(record.owner)
-        depends.append((keys.session(record.owner), session.mod_revision if session else 0))
+        depends.append(same_session(snapshot, keys, record.owner))
+        depends.extend(withheld_depends(snapshot, keys, name))
         depends.append((keys.cluster_stop, 0))  # a late grant must not follow a `cluster stop`
         depends.extend(partner_depends(snapshot, keys, name))
         depends.extend(eligibility_keys(snapshot, keys, name, record.owner))

@@ -8,8 +8,9 @@ Invariant: a withheld resource is also listed in `stopped_resources`, which agen
 obey.
 """
 
+from reconciler.decide.keys import Keys
 from reconciler.decide.records import Ownership, Withheld
-from reconciler.decide.servers.membership import proven_off
+from reconciler.decide.servers.membership import proven_off, same_session
 from reconciler.decide.snapshot import Snapshot, resource_digest
 
 
@@ -33,6 +34,15 @@ def withheld_for(snapshot: Snapshot, record: Ownership, owner: str) -> tuple[Wit
                 )
     holds = (each for _, each in sorted(found.items()) if _holds(snapshot, record.group, each))
     return tuple(each for each in holds if each.server != owner)
+
+
+def withheld_depends(snapshot: Snapshot, keys: Keys, group: str) -> list[tuple[str, int]]:
+    """Return the sessions from which `withheld_for` may infer a reboot, for a grant to compare."""
+    stored, release = snapshot.ownerships.get(group), snapshot.releases.get(group)
+    servers = {each.server for each in stored.record.withheld} if stored else set()
+    if release is not None and release.record.left:
+        servers.add(release.record.server)
+    return [same_session(snapshot, keys, server) for server in sorted(servers)]
 
 
 def stopped_with(record: Ownership, withheld: tuple[Withheld, ...]) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ from reconciler.decide.records.agent_metadata import CRASHED, PROBED_PRIMARY
 from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles import instances
 from reconciler.decide.roles.unchecked import has_crashed, lasting, unchecked, unchecked_words
-from reconciler.decide.servers.membership import proven_off
+from reconciler.decide.servers.membership import proven_off, session_may_predate
 from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.snapshot import Snapshot
@@ -40,7 +40,11 @@ def is_probed_primary(snapshot: Snapshot, group: str, server: str) -> bool:
     boot, session = probed_boot(snapshot, group, server), snapshot.sessions.get(server)
     if boot is None or proven_off(snapshot, server, boot):
         return False
-    return session is None or session.record.boot_id == boot
+    stored = snapshot.attributes[server]
+    if session is None or session.record.boot_id == boot:
+        return True
+    is_of_other_boot = stored.record.boot_id != session.record.boot_id
+    return is_of_other_boot and session_may_predate(snapshot, server, stored.mod_revision)
 
 
 def _primaries(snapshot: Snapshot, group: str) -> list[str]:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from reconciler.decide.records.roles import InstanceRole, Intent, RoleChange, Stage
 from reconciler.decide.roles.election import is_overruled
 from reconciler.decide.roles.instances import has_diverged, has_one_primary, is_granted
-from reconciler.decide.servers.membership import session_of
+from reconciler.decide.servers.membership import session_may_predate, session_of
 from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.snapshot import Snapshot
 from specs.instances import instance_name
@@ -35,10 +35,14 @@ def notice_of(change: RoleChange, stage: Stage | None = None) -> Notice:
 
 
 def is_taken(snapshot: Snapshot, change: RoleChange) -> bool:
-    """Return whether another server is in the middle of a step."""
+    """Return whether another server is, or may be, in the middle of a step."""
+    if change.actor in ("", snapshot.me):
+        return False
+    stored = snapshot.changes.get(change.group)
+    if stored is not None and session_may_predate(snapshot, change.actor, stored.mod_revision):
+        return True
     session = session_of(snapshot, change.actor)
-    is_alive = session is not None and session.record.incarnation == change.incarnation
-    return is_alive and change.actor != snapshot.me
+    return session is not None and session.record.incarnation == change.incarnation
 
 
 def reachable(snapshot: Snapshot, group: str, without: Collection[str] = ()) -> tuple[str, ...]:

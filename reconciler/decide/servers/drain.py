@@ -14,6 +14,7 @@ from reconciler.decide.servers.membership import (
     Standing,
     owned_by,
     proven_off,
+    same_session,
     session_of,
     standing,
     unreadable,
@@ -199,7 +200,12 @@ def drain_result(snapshot: Snapshot, server: str) -> tuple[bool, str] | None:
 def end_of_cordons(snapshot: Snapshot, keys: Keys) -> list[Write]:
     """Return writes that delete the drain records of rebooted and of removed servers."""
     return [
-        Write(keys.cordon(name), None, stored.mod_revision)
+        Write(
+            keys.cordon(name),
+            None,
+            stored.mod_revision,
+            depends=(same_session(snapshot, keys, name),),
+        )
         for name, stored in sorted(snapshot.cordons.items())
         if _is_over(snapshot, stored.record) or name not in snapshot.specs.servers
     ]

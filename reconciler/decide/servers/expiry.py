@@ -19,6 +19,7 @@ from reconciler.decide.records import Ownership, Phase, Promise, Session
 from reconciler.decide.servers.membership import (
     hears_majority,
     own_groups,
+    session_may_predate,
     session_proven,
     unreadable,
 )
@@ -159,6 +160,9 @@ def is_expired(snapshot: Snapshot, record: Ownership) -> bool:
     could have had another session unnoticed.
     """
     if record.owner in snapshot.sessions:
+        return False
+    stored = snapshot.ownerships.get(record.group)
+    if stored and session_may_predate(snapshot, record.owner or "", stored.mod_revision):
         return False
     # Older agents know no tolerance, and have the shorter session.
     shortest = min(snapshot.specs.timing.session_ttl, SESSION_TTL_S)

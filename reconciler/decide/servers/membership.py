@@ -150,6 +150,18 @@ def session_may_predate(snapshot: Snapshot, server: str, revision: int) -> bool:
     return session is None or session.mod_revision < revision
 
 
+def same_session(snapshot: Snapshot, keys: Keys, server: str) -> tuple[str, int]:
+    """Return the (key, revision) that a write compares if it relies on the cached session."""
+    session = snapshot.sessions.get(server)
+    return keys.session(server), session.mod_revision if session else 0
+
+
+def is_heard_in_boot(snapshot: Snapshot, server: str, boot_id: str) -> bool:
+    """Return whether heartbeats show that this boot runs, whatever the cached session says."""
+    peer = reachable_peers(snapshot).get(server)
+    return peer is not None and peer.boot_id == boot_id
+
+
 def common_schema(snapshot: Snapshot) -> int:
     """Return the schema version for new records: the newest that all running agents can read."""
     read = [stored.record.reads_schema for stored in snapshot.sessions.values()]

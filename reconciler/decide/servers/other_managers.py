@@ -16,7 +16,11 @@ from dataclasses import dataclass
 from reconciler.decide.actions import Advice
 from reconciler.decide.memo import memoized
 from reconciler.decide.records.readiness import OtherManager
-from reconciler.decide.servers.membership import proven_off, reachable_peers, session_of
+from reconciler.decide.servers.membership import (
+    is_heard_in_boot,
+    proven_off,
+    session_of,
+)
 from reconciler.decide.snapshot import Snapshot, Specs
 from specs.instances import instance_name, plain_name
 from specs.resource import Resource
@@ -185,8 +189,9 @@ def manager_reports(snapshot: Snapshot) -> dict[str, tuple[OtherManager, ...]]:
     for server, said in snapshot.readiness.items():
         if not said.managers or proven_off(snapshot, server, said.boot_id):
             continue
-        session, peer = session_of(snapshot, server), reachable_peers(snapshot).get(server)
-        if said.boot_id == (session.record.boot_id if session else peer and peer.boot_id):
+        session = session_of(snapshot, server)
+        has_session = session is not None and session.record.boot_id == said.boot_id
+        if has_session or is_heard_in_boot(snapshot, server, said.boot_id):
             found[server] = said.managers
     return found
 

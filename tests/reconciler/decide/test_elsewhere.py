@@ -34,7 +34,7 @@ def test_a_look_at_older_specs_says_nothing() -> None:
 
 
 def test_a_server_that_is_gone_is_not_waited_for() -> None:
-    gone = scene()
+    gone = scene().suspect("n3")
     gone.tables["sessions"].pop("n3")
     assert elsewhere(seen(gone, "n3"), "app") == Elsewhere()
 

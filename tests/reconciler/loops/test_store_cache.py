@@ -95,3 +95,14 @@ async def test_a_late_answer_does_not_bring_back_what_the_watch_saw_deleted() ->
     assert "web" not in held.maps["groups"]
     held.apply_own(KEY, MINE.to_bytes(), gone.revision + 1)
     assert "web" in held.maps["groups"], "a write that the watch has not reached yet"
+
+
+async def test_only_the_watch_of_run_raises_the_run_revision() -> None:
+    held = mirror()
+    first = await held._store.commit(Transaction((), (Put(KEY, MINE.to_bytes()),)))
+    following = asyncio.create_task(held.follow_run())
+    await held.synced.wait()
+    following.cancel()
+    held.put(KEY, item(MINE.to_bytes(), 50), 50)
+    held._take(WatchBatch(60))  # as the watch of status/ does
+    assert (held.run_revision, held.revision) == (first.revision, 60)

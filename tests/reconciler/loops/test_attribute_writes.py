@@ -1,0 +1,33 @@
+"""A write of another server's attribute drops its transient ones only after a real reboot."""
+
+import pytest
+
+from reconciler.decide.records.agent_metadata import Attributes
+from reconciler.loops.crm_tools import Change, store_change
+from tests.support.decide.build import KEYS, Scene, boot
+from tests.support.loops.act_setup import World
+
+SCORE = {"master-pg": "100"}
+
+
+@pytest.mark.parametrize("cached_boot", [None, 1])
+@pytest.mark.parametrize(("stored_boot", "left"), [(None, SCORE), (2, SCORE), (3, {})])
+async def test_the_stored_session_decides(cached_boot, stored_boot, left):
+    world, scene = World(), Scene()
+    state, session = world.agent("n1"), scene.tables["sessions"]["n2"].record
+    scene.tables["sessions"] = state.cache.maps["sessions"]
+    state.snapshot = scene.snapshot
+    written = world.put(
+        KEYS.attributes("n2"), Attributes(boot_id=boot("n2", 2), passing=SCORE).to_bytes()
+    )
+    if cached_boot:
+        state.cache.apply_own(KEYS.session("n2"), session.to_bytes(), written)
+    if stored_boot:
+        current = session.model_copy(update={"boot_id": boot("n2", stored_boot)})
+        world.put(KEYS.session("n2"), current.to_bytes())
+
+    change = Change("n2", "data-status", "SYNC", kept=True)
+    assert await store_change(state, scene.snapshot(), "pg", change) == ""
+
+    record = Attributes.from_bytes((await state.store.get(KEYS.attributes("n2"))).value)
+    assert record.in_boot(boot("n2", stored_boot or 2)) == {"data-status": "SYNC", **left}
