@@ -61,7 +61,7 @@ from reconciler.decide.ownership.plan import plan_deleted, plan_group
 from reconciler.decide.ownership.preparation import groups_to_prepare
 from reconciler.decide.ownership.relations import Places, places_of, planning_order
 from reconciler.decide.ownership.retry import repeated_losses
-from reconciler.decide.ownership.withheld import stopped_with, withheld_for
+from reconciler.decide.ownership.withheld import stopped_with, withheld_depends, withheld_for
 from reconciler.decide.records import (
     FailureKind,
     FenceIntent,
@@ -457,7 +457,10 @@ def _writes_of(snapshot: Snapshot, keys: Keys, plan: GroupPlan, case: GroupCase)
             reason = None
             if (stopped, withheld) != (known.stopped_resources, known.withheld):
                 reason = Reason.of("resources_stopped", group=case.name, resources=list(stopped))
-            writes.append(Write(keys.group(case.name), record, stored.mod_revision, reason))
+            depends = withheld_depends(snapshot, keys, case.name)
+            writes.append(
+                Write(keys.group(case.name), record, stored.mod_revision, reason, depends)
+            )
     if plan.keep_verdict and not case.failures:
         return writes
     verdict = plan.verdict

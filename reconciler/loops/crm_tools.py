@@ -27,7 +27,7 @@ from reconciler.decide.roles.tools import (
     may_only_score_itself,
     right_to_write,
 )
-from reconciler.decide.servers.membership import hears_majority, same_session
+from reconciler.decide.servers.membership import hears_majority, same_sessions
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.owned_records import TIMEOUT_S, NotRead, read_record
 from reconciler.loops.state import AgentState
@@ -135,14 +135,16 @@ async def store_change(state: AgentState, snapshot: Snapshot, resource: str, cha
         snapshot = state.snapshot() or snapshot
         if (rights := right_to_write(snapshot, resource)) is None:
             return "this server's instance has been deposed"
-        # Only a current session of another boot may drop the attributes that last until a reboot.
+        # With a stale session, the write would drop the transient attributes of the current boot.
         boot = _boot_of(snapshot, change.where)
         if change.where != CLUSTER:
-            rights = (*rights, same_session(snapshot, state.keys, change.where))
+            rights += same_sessions(snapshot, state.keys, change.where)
         try:
             revision, known = await read_record(state, key, Attributes)
             old = known or Attributes()
-            new = changed(old, change, boot or old.boot_id)
+            # A transient value must be stored for the boot that `view_of` reads, even if that is
+            # none: agents poll until they read it back.
+            new = changed(old, change, old.boot_id if change.kept and not boot else boot)
             if known is not None and new == known:
                 return ""
             value = new.model_copy(update={"nonce": state.nonce()}).to_bytes()

@@ -69,7 +69,8 @@ def _runs_without_session(snapshot: Snapshot, server: str, resource: str) -> boo
     session, said = session_of(snapshot, server), snapshot.readiness.get(server)
     if said is None or (session is not None and session.record.boot_id == said.boot_id):
         return False
-    return resource in said.running and is_heard_in_boot(snapshot, server, said.boot_id)
+    runs = said.revision >= snapshot.specs.revision and resource in said.running
+    return runs and is_heard_in_boot(snapshot, server, said.boot_id)
 
 
 def _was_stopped(snapshot: Snapshot, server: str, resource: Resource) -> bool:

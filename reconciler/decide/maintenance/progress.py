@@ -15,7 +15,7 @@ from reconciler.decide.records.maintenance import (
     ProcedureStep,
 )
 from reconciler.decide.servers.drain import cordon_of, own_groups_on
-from reconciler.decide.servers.membership import same_session, session_of
+from reconciler.decide.servers.membership import same_sessions, session_may_predate, session_of
 from reconciler.decide.servers.store_life import generation
 from reconciler.decide.snapshot import Snapshot, Stored
 from specs.scalars import format_duration
@@ -95,10 +95,12 @@ class Progress:
 
     def _write(self, event: Reason | None = None, **changes: Any) -> list[Write]:
         record = self.procedure.model_copy(update=changes)
+        snapshot, revision = self.snapshot, self.stored.mod_revision
         rebooted = filter(self.has_rebooted, sorted(self.procedure.boots))
-        depends = tuple(same_session(self.snapshot, self.keys, server) for server in rebooted)
-        key = self.keys.procedure(CLUSTER)
-        return [Write(key, record, self.stored.mod_revision, event, depends)]
+        # Comparing the sessions of all servers would not fit into one transaction.
+        doubted = (server for server in rebooted if session_may_predate(snapshot, server, revision))
+        depends = same_sessions(snapshot, self.keys, *doubted)
+        return [Write(self.keys.procedure(CLUSTER), record, revision, event, depends)]
 
     def guarded(self, writes: list[Write]) -> list[Write]:
         """Return `writes`, made conditional on the procedure's record being unchanged.

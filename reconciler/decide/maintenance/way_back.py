@@ -25,7 +25,7 @@ from reconciler.decide.ownership.waits import runs, started_without
 from reconciler.decide.records import OperationKind
 from reconciler.decide.records.maintenance import CLUSTER, ProcedureKind, ProcedureState, WayBack
 from reconciler.decide.servers.cluster_stop import is_cluster_stopped
-from reconciler.decide.servers.membership import session_of
+from reconciler.decide.servers.membership import same_sessions, session_of
 from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.snapshot import Snapshot, Stored
 
@@ -72,7 +72,8 @@ def end_of_drains(snapshot: Snapshot, keys: Keys) -> Iterator[list[Write]]:
             continue
         homes = dict.fromkeys(cordon.groups if cordon.move_back else (), server)
         event = Reason.of("drain_ended", server=server, groups=sorted(homes))
-        end = Write(keys.cordon(server), None, stored.mod_revision, event)
+        depends = same_sessions(snapshot, keys, server)
+        end = Write(keys.cordon(server), None, stored.mod_revision, event, depends)
         yield ways_back(snapshot, keys, homes, cordon.who) or [end]
 
 

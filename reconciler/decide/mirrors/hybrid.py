@@ -17,7 +17,7 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.mirrors.eligibility import highest_epoch
 from reconciler.decide.pairing import Pairing
 from reconciler.decide.records import Ownership, Phase
-from reconciler.decide.servers.membership import same_session, unreadable
+from reconciler.decide.servers.membership import same_sessions, unreadable
 from reconciler.decide.servers.proofs import is_accepted, proof_of_stop
 from reconciler.decide.snapshot import Snapshot, Specs
 from specs.document import Metadata
@@ -196,5 +196,5 @@ def partner_depends(snapshot: Snapshot, keys: Keys, group: str) -> tuple[tuple[s
     if owned is not None and owned.record.owner is not None:
         fence = snapshot.fences.get(owned.record.owner)
         depends.append((keys.fence(owned.record.owner), fence.mod_revision if fence else 0))
-        depends.append(same_session(snapshot, keys, owned.record.owner))
+        depends.extend(same_sessions(snapshot, keys, owned.record.owner))
     return tuple(depends)

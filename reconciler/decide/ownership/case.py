@@ -25,7 +25,7 @@ from reconciler.decide.records import (
     Verdict,
 )
 from reconciler.decide.roles.instances import eligibility_keys, has_one_primary, score
-from reconciler.decide.servers.membership import same_session, session_of, unreadable
+from reconciler.decide.servers.membership import same_sessions, session_of, unreadable
 from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import is_recent
@@ -187,7 +187,7 @@ def ownership_write(
     release = snapshot.releases.get(name)
     depends = [(keys.release(name), release.mod_revision if release else 0)]
     if record.owner is not None and (stored is None or record.epoch != stored.record.epoch):
-        depends.append(same_session(snapshot, keys, record.owner))
+        depends.extend(same_sessions(snapshot, keys, record.owner))
         depends.extend(withheld_depends(snapshot, keys, name))
         depends.append((keys.cluster_stop, 0))  # a late grant must not follow a `cluster stop`
         depends.extend(partner_depends(snapshot, keys, name))

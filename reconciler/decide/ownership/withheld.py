@@ -10,7 +10,7 @@ obey.
 
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Ownership, Withheld
-from reconciler.decide.servers.membership import proven_off, same_session
+from reconciler.decide.servers.membership import proven_off, same_sessions
 from reconciler.decide.snapshot import Snapshot, resource_digest
 
 
@@ -36,13 +36,13 @@ def withheld_for(snapshot: Snapshot, record: Ownership, owner: str) -> tuple[Wit
     return tuple(each for each in holds if each.server != owner)
 
 
-def withheld_depends(snapshot: Snapshot, keys: Keys, group: str) -> list[tuple[str, int]]:
-    """Return the sessions from which `withheld_for` may infer a reboot, for a grant to compare."""
+def withheld_depends(snapshot: Snapshot, keys: Keys, group: str) -> tuple[tuple[str, int], ...]:
+    """Return the sessions from which `withheld_for` may infer a reboot, for a write to compare."""
     stored, release = snapshot.ownerships.get(group), snapshot.releases.get(group)
     servers = {each.server for each in stored.record.withheld} if stored else set()
     if release is not None and release.record.left:
         servers.add(release.record.server)
-    return [same_session(snapshot, keys, server) for server in sorted(servers)]
+    return same_sessions(snapshot, keys, *sorted(servers))
 
 
 def stopped_with(record: Ownership, withheld: tuple[Withheld, ...]) -> tuple[str, ...]:

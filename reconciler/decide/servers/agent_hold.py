@@ -15,7 +15,7 @@ from reconciler.decide.servers.expiry import STOP
 from reconciler.decide.servers.membership import (
     Standing,
     proven_off,
-    same_session,
+    same_sessions,
     session_of,
     standing,
     unreadable,
@@ -143,7 +143,7 @@ def end_of_holds(snapshot: Snapshot, keys: Keys) -> list[Write]:
             None,
             stored.mod_revision,
             Reason.of("server_hold_ended", server=name, reason="rebooted, fenced or removed"),
-            depends=(same_session(snapshot, keys, name),),
+            depends=same_sessions(snapshot, keys, name),
         )
         for name, stored in sorted(snapshot.holds.items())
         if _other_boot(snapshot, stored.record) or name not in snapshot.specs.servers

@@ -14,7 +14,7 @@ from reconciler.decide.servers.membership import (
     Standing,
     owned_by,
     proven_off,
-    same_session,
+    same_sessions,
     session_of,
     standing,
     unreadable,
@@ -204,7 +204,7 @@ def end_of_cordons(snapshot: Snapshot, keys: Keys) -> list[Write]:
             keys.cordon(name),
             None,
             stored.mod_revision,
-            depends=(same_session(snapshot, keys, name),),
+            depends=same_sessions(snapshot, keys, name),
         )
         for name, stored in sorted(snapshot.cordons.items())
         if _is_over(snapshot, stored.record) or name not in snapshot.specs.servers

@@ -150,10 +150,17 @@ def session_may_predate(snapshot: Snapshot, server: str, revision: int) -> bool:
     return session is None or session.mod_revision < revision
 
 
-def same_session(snapshot: Snapshot, keys: Keys, server: str) -> tuple[str, int]:
-    """Return the (key, revision) that a write compares if it relies on the cached session."""
-    session = snapshot.sessions.get(server)
-    return keys.session(server), session.mod_revision if session else 0
+def same_sessions(snapshot: Snapshot, keys: Keys, *servers: str) -> tuple[tuple[str, int], ...]:
+    """Return the (key, revision) pairs that a write compares if it relies on cached sessions.
+
+    An unreadable session is left out: it proves nothing, and its comparison would always fail.
+    """
+    sessions = ((keys.session(server), snapshot.sessions.get(server)) for server in servers)
+    return tuple(
+        (key, session.mod_revision if session else 0)
+        for key, session in sessions
+        if key not in snapshot.unreadable
+    )
 
 
 def is_heard_in_boot(snapshot: Snapshot, server: str, boot_id: str) -> bool:

@@ -7,18 +7,25 @@ from dataclasses import replace
 
 import pytest
 
+from reconciler.decide.decide import decide
 from reconciler.decide.local.elsewhere import elsewhere
 from reconciler.decide.local.strays import blocking_stray, standby_reports
 from reconciler.decide.mirrors.hybrid import partner_depends
-from reconciler.decide.records import Hold, Release
+from reconciler.decide.records import Hold, Release, Withheld
 from reconciler.decide.records.agent_metadata import Attributes
-from reconciler.decide.records.maintenance import Procedure, ProcedureKind, ProcedureStep
+from reconciler.decide.records.maintenance import (
+    Procedure,
+    ProcedureKind,
+    ProcedureState,
+    ProcedureStep,
+)
 from reconciler.decide.records.readiness import OtherManager, ServerReadiness
 from reconciler.decide.records.roles import RoleChange
 from reconciler.decide.records.strays import FoundStray, StrayReport
 from reconciler.decide.roles.by_hand import is_probed_primary, probe_mark
 from reconciler.decide.roles.changes import is_taken
 from reconciler.decide.servers.expiry import is_expired
+from reconciler.decide.snapshot import resource_digest
 from specs.document import Metadata
 from specs.resource import Resource
 from tests.support.decide.build import KEYS, NOW, WALL, Plain, Scene, agent, boot, granted
@@ -36,7 +43,7 @@ def lagging(scene):
 
 
 def compares_session(scene, key):
-    (write,) = (write for write in scene.decide().writes if write.key == key)
+    (write,) = (write for write in decide(lagging(scene)).writes if write.key == key)
     return (KEYS.session("n2"), scene.tables["sessions"]["n2"].mod_revision) in write.depends
 
 
@@ -85,6 +92,8 @@ def test_another_manager_blocks_the_grant():
 def test_a_resource_started_by_hand_blocks_the_first_start():
     scene = rebooted().resource("app").own("n1", proven={})
     scene.readiness["n2"] = ServerReadiness(server="n2", boot_id=SECOND, running=("app",))
+    assert elsewhere(scene.snapshot(), "app").runs == (), "the report is for earlier specs"
+    scene.readiness["n2"] = scene.readiness["n2"].model_copy(update={"revision": 1})
     assert elsewhere(scene.snapshot(), "app").runs == ("n2",)
     assert elsewhere(scene.no_session("n2").snapshot(), "app").runs == ("n2",)
     assert elsewhere(scene.suspect("n2").snapshot(), "app").runs == ()
@@ -95,8 +104,30 @@ def test_the_end_of_a_hold_compares_the_session():
     assert compares_session(rebooted().own("n1").put("holds", "n2", hold), KEYS.hold("n2"))
 
 
-def test_the_end_of_a_drain_compares_the_session():
-    assert compares_session(rebooted().own("n1").cordon("n2", boot_id=SECOND), KEYS.cordon("n2"))
+@pytest.mark.parametrize(
+    "end", [{"boot_id": SECOND}, {"last_boot": SECOND, "until_wall": WALL - 1}]
+)
+def test_the_end_of_a_drain_compares_the_session(end):
+    assert compares_session(rebooted().own("n1").cordon("n2", **end), KEYS.cordon("n2"))
+
+
+def withholding(owner):
+    scene = rebooted().resource("app")
+    digest = resource_digest(scene.resources["app"])
+    withheld = Withheld(resource="app", spec=digest, server="n2", boot_id=SECOND)
+    return scene.own(owner, stopped_resources=("app",), withheld=(withheld,))
+
+
+def test_the_start_of_a_withheld_resource_compares_the_session():
+    assert compares_session(withholding("n1"), KEYS.group("web"))
+
+
+def test_an_unreadable_session_does_not_block_a_failover():
+    scene = withholding("n3").no_session("n2").no_session("n3").fenced("n3")
+    scene.unreadable.add(KEYS.session("n2"))
+    decision = scene.decide()
+    assert (granted(decision).owner, granted(decision).stopped_resources) == ("n1", ("app",))
+    assert all(KEYS.session("n2") not in dict(write.depends) for write in decision.writes)
 
 
 def test_a_grant_compares_the_session_of_a_server_that_left_a_resource():
@@ -129,3 +160,19 @@ def test_the_step_after_a_reboot_compares_the_session():
     scene = rebooted().own("n1").cordon("n2", procedure="p", last_boot=SECOND)
     scene.put("procedures", "cluster", procedure)
     assert compares_session(scene, KEYS.procedure("cluster"))
+
+
+def test_the_shutdown_of_a_large_cluster_ends_after_the_cold_start():
+    names = tuple(f"n{number}" for number in range(1, 131))
+    procedure = Procedure(
+        id="p",
+        kind=ProcedureKind.CLUSTER_SHUTDOWN,
+        servers=names,
+        boots=dict.fromkeys(names, "earlier"),
+        step=ProcedureStep.POWER,
+        begun=names,
+        step_wall=WALL,
+    )
+    scene = Scene(servers=names).own("n1").put("procedures", "cluster", procedure)
+    scene.store(scene.decide())
+    assert scene.tables["procedures"]["cluster"].record.state is ProcedureState.DONE

@@ -1,9 +1,9 @@
-"""A write of another server's attribute drops its transient ones only after a real reboot."""
+"""A write of another server's attribute goes by its stored session, not by the cached one."""
 
 import pytest
 
 from reconciler.decide.records.agent_metadata import Attributes
-from reconciler.loops.crm_tools import Change, store_change
+from reconciler.loops.crm_tools import Change, store_change, view_of
 from tests.support.decide.build import KEYS, Scene, boot
 from tests.support.loops.act_setup import World
 
@@ -31,3 +31,14 @@ async def test_the_stored_session_decides(cached_boot, stored_boot, left):
 
     record = Attributes.from_bytes((await state.store.get(KEYS.attributes("n2"))).value)
     assert record.in_boot(boot("n2", stored_boot or 2)) == {"data-status": "SYNC", **left}
+
+
+@pytest.mark.parametrize("kept", [True, False])
+async def test_a_value_for_a_server_without_a_session_can_be_read_back(kept):
+    world, scene = World(), Scene().no_session("n2")
+    state = world.agent("n1")
+    scene.tables["attributes"] = state.cache.maps["attributes"]
+    state.snapshot = scene.snapshot
+    world.put(KEYS.attributes("n2"), Attributes(boot_id=boot("n2"), passing=SCORE).to_bytes())
+    await store_change(state, scene.snapshot(), "pg", Change("n2", "master-pg", "-1000", kept=kept))
+    assert view_of(scene.snapshot()).attributes["n2"] == {"master-pg": "-1000"}
