@@ -41,6 +41,12 @@ def balanced(lab: LabUnderTest) -> str:
     return lab.run("client", "bash", "-c", "cat </dev/tcp/127.0.0.1/8000")[1].strip()
 
 
+def until_polled(lab: LabUnderTest, server: str) -> None:
+    """The poller waits for dead servers in each round, so HAProxy may see a new owner first."""
+    answers = shared(lab, "answers")
+    eventually(lambda: answers.read_text().split()[-1:] == [server], f"the poller reaches {server}")
+
+
 def start(lab: LabUnderTest, command: str) -> None:
     lab.output("client", "sh", "-c", f"setsid {command} >>/srv/client.log 2>&1 </dev/null &")
 
@@ -153,6 +159,7 @@ def test_when_owner_and_sender_dies_others_serve_tell_and_light_it(lab: LabUnder
     if owner("shop") != victim:
         ctl("move", "shop", "--to", victim)
     eventually(lambda: balanced(lab) == victim, "HAProxy follows a move")
+    until_polled(lab, victim)
     light = lab.plan.node_directory(victim) / "identify"
     light.write_text("")
     lab.lab("crash", victim)
@@ -165,8 +172,10 @@ def test_when_owner_and_sender_dies_others_serve_tell_and_light_it(lab: LabUnder
     assert f"shop failed over from {victim}" in ctl("status")
     eventually(lambda: light.read_text().startswith("0"), "its light was on, and is off", 90)
     second = owner("shop")
+    until_polled(lab, second)
     lab.lab("pause", second)
     eventually(lambda: balanced(lab) not in ("", second), "HAProxy leaves a paused server", 60)
+    until_polled(lab, owner("shop"))
     shared(lab, "stop").touch()
     # Two servers that say 200 at the same time would take turns here.
     turns = shared(lab, "answers").read_text().split()
