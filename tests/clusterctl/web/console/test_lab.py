@@ -39,6 +39,8 @@ def demo(tmp_path: Path) -> Iterator[tuple[Lab, str]]:
         printed = lab.clusterctl("demo", "--console", "--dir", str(lab.directory), timeout_s=300)
         (tmp_path / "mail.yaml").write_text(MAIL)
         lab.clusterctl("apply", "-f", str(tmp_path / "mail.yaml"))
+        # The demo has cost the group two servers. A third within a minute would raise a warning.
+        lab.clusterctl("clear", "group/web")
         lab.clusterctl("move", "web", "--to", "n1")  # the server of the console
         yield lab, re.findall(r"https://\S+code=\S+", printed)[0]
     finally:
