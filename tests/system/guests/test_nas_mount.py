@@ -93,7 +93,7 @@ def test_a_mount_that_is_refused_says_why(driving: Driving) -> None:
         ("nfs", {"source": "10.77.9.9:/nothing"}, "No such file"),
         ("nfs", {"options": "port=2050"}, "accepts no connection on port 2050"),
         ("nfs", {"mountPoint": "/tmp"}, "somebody else has mounted"),
-        ("nfs", {"mountPoint": "/var/run/nas"}, "write /run/nas"),
+        ("nfs", {"mountPoint": "/var/run/nas"}, "specify /run/nas"),
     ):
         _open(driving, kind, **more)
         with pytest.raises(Refused, match=reason):
