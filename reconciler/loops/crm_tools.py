@@ -48,6 +48,7 @@ class CrmTools:
     ) -> None:
         self._state, self._path, self._fail = state, path, fail
         self._ignored: dict[str, dict[str, Change]] = {}
+        self._sessionless: dict[str, dict[str, str]] = {}
 
     async def run(self) -> None:
         """Listen on the socket and answer calls. Never returns."""
@@ -92,7 +93,21 @@ class CrmTools:
             problem := await store_change(self._state, snapshot, call.resource, found.change)
         ):
             return _not_now(call, problem)
+        if found.change is not None:
+            self._keep_readable(found.change)
         return found
+
+    def _keep_readable(self, change: Change) -> None:
+        """Remember a transient value, which `view_of` hides while its server has no session.
+
+        Agents poll until they read back what they wrote.
+        """
+        if change.kept or change.where == CLUSTER:
+            return
+        values = self._sessionless.setdefault(change.where, {})
+        values.pop(change.name, None)
+        if change.value is not None and change.where not in self._state.cache.maps["sessions"]:
+            values[change.name] = change.value
 
     def _only_scores_itself(self, snapshot: Snapshot, resource: str) -> bool:
         return resource in self._state.possible_rivals or may_only_score_itself(snapshot, resource)
@@ -111,6 +126,10 @@ class CrmTools:
     def _view(self, snapshot: Snapshot, resource: str) -> ClusterView:
         view = view_of(snapshot)
         attributes = dict(view.attributes)
+        for server in self._sessionless.keys() & snapshot.sessions.keys():
+            del self._sessionless[server]
+        for server, values in self._sessionless.items():
+            attributes[server] = {**attributes.get(server, {}), **values}
         for server, change in self._ignored.get(resource, {}).items():
             known = {**attributes.get(server, {}), change.name: change.value}
             attributes[server] = {name: value for name, value in known.items() if value is not None}
@@ -142,9 +161,7 @@ async def store_change(state: AgentState, snapshot: Snapshot, resource: str, cha
         try:
             revision, known = await read_record(state, key, Attributes)
             old = known or Attributes()
-            # A transient value must be stored for the boot that `view_of` reads, even if that is
-            # none: agents poll until they read it back.
-            new = changed(old, change, old.boot_id if change.kept and not boot else boot)
+            new = changed(old, change, boot or old.boot_id)
             if known is not None and new == known:
                 return ""
             value = new.model_copy(update={"nonce": state.nonce()}).to_bytes()

@@ -39,8 +39,8 @@ class Elsewhere:
 def elsewhere(snapshot: Snapshot | None, resource: str, spec: object = None) -> Elsewhere:
     """Return whether the resource already runs on the group's other servers.
 
-    Only servers with a session are waited for. `spec` is the version of the resource's spec that
-    the caller uses, which may be older than the current version.
+    A server without a session counts only if it has reported the resource. `spec` is the version of
+    the resource's spec that the caller uses, which may be older than the current version.
     """
     found = snapshot.specs.resources.get(resource) if snapshot is not None else None
     if snapshot is None or found is None:
@@ -60,7 +60,10 @@ def elsewhere(snapshot: Snapshot | None, resource: str, spec: object = None) -> 
     if has_run(snapshot, found.spec.group, resource):
         proven = is_proven(snapshot, resource, spec)
         return Elsewhere(is_new=False, strays=tuple(runs), is_proven=proven)
-    runs += (server for server in servers if _runs_without_session(snapshot, server, resource))
+    for server in servers:
+        if _runs_without_session(snapshot, server, resource):
+            is_outdated = snapshot.readiness[server].revision < snapshot.specs.revision
+            (unknown if is_outdated else runs).append(server)
     return Elsewhere(tuple(runs), tuple(unknown), tuple(silent))
 
 
@@ -69,8 +72,7 @@ def _runs_without_session(snapshot: Snapshot, server: str, resource: str) -> boo
     session, said = session_of(snapshot, server), snapshot.readiness.get(server)
     if said is None or (session is not None and session.record.boot_id == said.boot_id):
         return False
-    runs = said.revision >= snapshot.specs.revision and resource in said.running
-    return runs and is_heard_in_boot(snapshot, server, said.boot_id)
+    return resource in said.running and is_heard_in_boot(snapshot, server, said.boot_id)
 
 
 def _was_stopped(snapshot: Snapshot, server: str, resource: Resource) -> bool:

@@ -5,6 +5,7 @@ first. Any other move of the group in the meantime cancels the move-back.
 """
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 
 from reconciler.decide.actions import Reason, Write
 from reconciler.decide.keys import Keys
@@ -68,13 +69,14 @@ def end_of_drains(snapshot: Snapshot, keys: Keys) -> Iterator[list[Write]]:
     for server, stored in sorted(snapshot.cordons.items()):
         cordon, session = stored.record, session_of(snapshot, server)
         ends = session is not None and session.record.boot_id == cordon.last_boot
-        if ends or not drain_expired(snapshot, server):
+        may_end = cordon.last_boot and keys.session(server) in snapshot.unreadable
+        if ends or may_end or not drain_expired(snapshot, server):
             continue
         homes = dict.fromkeys(cordon.groups if cordon.move_back else (), server)
         event = Reason.of("drain_ended", server=server, groups=sorted(homes))
-        depends = same_sessions(snapshot, keys, server)
-        end = Write(keys.cordon(server), None, stored.mod_revision, event, depends)
-        yield ways_back(snapshot, keys, homes, cordon.who) or [end]
+        end = Write(keys.cordon(server), None, stored.mod_revision, event)
+        writes = ways_back(snapshot, keys, homes, cordon.who) or [end]
+        yield [replace(write, depends=same_sessions(snapshot, keys, server)) for write in writes]
 
 
 def plan_returns(snapshot: Snapshot, keys: Keys, barrier: str | None) -> Iterator[list[Write]]:

@@ -175,6 +175,7 @@ def test_when_owner_and_sender_dies_others_serve_tell_and_light_it(lab: LabUnder
     until_polled(lab, second)
     lab.lab("pause", second)
     eventually(lambda: balanced(lab) not in ("", second), "HAProxy leaves a paused server", 60)
+    eventually(lambda: owner("shop") not in (None, second), "the new owner reports the group")
     until_polled(lab, owner("shop"))
     shared(lab, "stop").touch()
     # Two servers that say 200 at the same time would take turns here.

@@ -92,7 +92,7 @@ def test_another_manager_blocks_the_grant():
 def test_a_resource_started_by_hand_blocks_the_first_start():
     scene = rebooted().resource("app").own("n1", proven={})
     scene.readiness["n2"] = ServerReadiness(server="n2", boot_id=SECOND, running=("app",))
-    assert elsewhere(scene.snapshot(), "app").runs == (), "the report is for earlier specs"
+    assert elsewhere(scene.snapshot(), "app").unknown == ("n2",), "its specs are outdated"
     scene.readiness["n2"] = scene.readiness["n2"].model_copy(update={"revision": 1})
     assert elsewhere(scene.snapshot(), "app").runs == ("n2",)
     assert elsewhere(scene.no_session("n2").snapshot(), "app").runs == ("n2",)
@@ -109,6 +109,14 @@ def test_the_end_of_a_hold_compares_the_session():
 )
 def test_the_end_of_a_drain_compares_the_session(end):
     assert compares_session(rebooted().own("n1").cordon("n2", **end), KEYS.cordon("n2"))
+
+
+def test_the_move_back_after_a_drain_needs_a_current_session():
+    scene = rebooted().own("n1")
+    scene.cordon("n2", last_boot=SECOND, until_wall=WALL - 1, move_back=True, groups=("web",))
+    assert compares_session(scene, KEYS.way_back("web"))
+    scene.no_session("n2").unreadable.add(KEYS.session("n2"))
+    assert not {KEYS.way_back("web"), KEYS.cordon("n2")} & {w.key for w in scene.decide().writes}
 
 
 def withholding(owner):
