@@ -71,8 +71,8 @@ missing_packages() {
   for pair in ip:iproute2 nft:nftables nsenter:util-linux ipmi_sim:openipmi ipmitool:ipmitool; do
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
   done
+  case $wish in guest | bench) have fio || printf 'fio ' ;; esac
   if [ "$wish" = bench ]; then
-    have fio || printf 'fio '
     have keepalived || printf 'keepalived '
     have haproxy || printf 'haproxy '
   fi

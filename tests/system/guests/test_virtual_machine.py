@@ -61,7 +61,7 @@ async def test_its_end_and_a_pause_by_hand_are_noticed_at_once(machines: Machine
     await asyncio.sleep(0.5)
     await machines.host.virtual_machines.ask("mail", "stop")
     await asyncio.wait_for(woken, 15)
-    assert (await driver.observe()).reason == "the virtual machine is paused"
+    assert (await driver.observe()).reason == "the machine is paused"
     pid = int((await driver.observe()).details["pid"])
     os.kill(pid, signal.SIGKILL)
     await asyncio.wait_for(driver.changed(), 15)
