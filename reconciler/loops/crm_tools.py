@@ -48,7 +48,6 @@ class CrmTools:
     ) -> None:
         self._state, self._path, self._fail = state, path, fail
         self._ignored: dict[str, dict[str, Change]] = {}
-        self._sessionless: dict[str, dict[str, str]] = {}
 
     async def run(self) -> None:
         """Listen on the socket and answer calls. Never returns."""
@@ -93,21 +92,7 @@ class CrmTools:
             problem := await store_change(self._state, snapshot, call.resource, found.change)
         ):
             return _not_now(call, problem)
-        if found.change is not None:
-            self._keep_readable(found.change)
         return found
-
-    def _keep_readable(self, change: Change) -> None:
-        """Remember a transient value, which `view_of` hides while its server has no session.
-
-        Agents poll until they read back what they wrote.
-        """
-        if change.kept or change.where == CLUSTER:
-            return
-        values = self._sessionless.setdefault(change.where, {})
-        values.pop(change.name, None)
-        if change.value is not None and change.where not in self._state.cache.maps["sessions"]:
-            values[change.name] = change.value
 
     def _only_scores_itself(self, snapshot: Snapshot, resource: str) -> bool:
         return resource in self._state.possible_rivals or may_only_score_itself(snapshot, resource)
@@ -126,10 +111,6 @@ class CrmTools:
     def _view(self, snapshot: Snapshot, resource: str) -> ClusterView:
         view = view_of(snapshot)
         attributes = dict(view.attributes)
-        for server in self._sessionless.keys() & snapshot.sessions.keys():
-            del self._sessionless[server]
-        for server, values in self._sessionless.items():
-            attributes[server] = {**attributes.get(server, {}), **values}
         for server, change in self._ignored.get(resource, {}).items():
             known = {**attributes.get(server, {}), change.name: change.value}
             attributes[server] = {name: value for name, value in known.items() if value is not None}
@@ -155,13 +136,11 @@ async def store_change(state: AgentState, snapshot: Snapshot, resource: str, cha
         if (rights := right_to_write(snapshot, resource)) is None:
             return "this server's instance has been deposed"
         # With a stale session, the write would drop the transient attributes of the current boot.
-        boot = _boot_of(snapshot, change.where)
         if change.where != CLUSTER:
             rights += same_sessions(snapshot, state.keys, change.where)
         try:
             revision, known = await read_record(state, key, Attributes)
-            old = known or Attributes()
-            new = changed(old, change, boot or old.boot_id)
+            new = changed(known or Attributes(), change, _boot_of(snapshot, change.where))
             if known is not None and new == known:
                 return ""
             value = new.model_copy(update={"nonce": state.nonce()}).to_bytes()
@@ -202,7 +181,11 @@ def view_of(snapshot: Snapshot) -> ClusterView:
 
 
 def changed(record: Attributes, change: Change, boot_id: str) -> Attributes:
-    """Apply the change to the record, and drop attributes left by an earlier boot."""
+    """Apply the change to the record, and drop attributes left by an earlier boot.
+
+    A write for a server without a session must drop them too: `pgsql` marks such a replica as
+    outdated, but does not lower its score.
+    """
     passing = dict(record.passing) if record.boot_id == boot_id else {}
     kept = dict(record.kept)
     (kept if change.kept else passing).pop(change.name, None)
