@@ -188,6 +188,8 @@ async def test_a_stray_that_does_not_stop_blocks_until_its_boot_ends() -> None:
     standby.scene.no_session("n1").hear("n1")
     assert await standby.owner_waits()
     standby.scene.session("n1", "next boot")
+    assert await standby.owner_waits(), "the boot with the stray still sends heartbeats"
+    standby.scene.hear("n1", boot_id="next boot")
     assert not await standby.owner_waits()
 
 
