@@ -19,6 +19,7 @@ from reconciler.crm_tools.commands import (
     ClusterView,
     answer,
 )
+from reconciler.decide.records import Session
 from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.roles.tools import (
     instance_roles,
@@ -136,15 +137,14 @@ async def store_change(state: AgentState, snapshot: Snapshot, resource: str, cha
         if (rights := right_to_write(snapshot, resource)) is None:
             return "this server's instance has been deposed"
         # With a stale session, the write would drop the transient attributes of the current boot.
-        if change.where != CLUSTER:
-            rights += same_sessions(snapshot, state.keys, change.where)
+        session = same_sessions(snapshot, state.keys, *{change.where} - {CLUSTER})
         try:
             revision, known = await read_record(state, key, Attributes)
             new = changed(known or Attributes(), change, _boot_of(snapshot, change.where))
-            if known is not None and new == known:
+            if new == known and (change.where == snapshot.me or await _are_current(state, session)):
                 return ""
             value = new.model_copy(update={"nonce": state.nonce()}).to_bytes()
-            compared = tuple(Unchanged(*each) for each in ((key, revision), *rights))
+            compared = tuple(Unchanged(*each) for each in ((key, revision), *rights, *session))
             writes = Transaction(compared, (Put(key, value),), key)
             result = await state.store.commit(writes)
         except (NotRead, StoreError) as error:
@@ -155,6 +155,15 @@ async def store_change(state: AgentState, snapshot: Snapshot, resource: str, cha
         for name, item in result.found.items():
             state.cache.put(name, item, result.revision)
     return problem
+
+
+async def _are_current(state: AgentState, sessions: tuple[tuple[str, int], ...]) -> bool:
+    """Return whether the store holds each session key at its cached revision."""
+    for key, cached in sessions:
+        stored, _ = await read_record(state, key, Session)
+        if stored != cached:
+            return False
+    return True
 
 
 def view_of(snapshot: Snapshot) -> ClusterView:

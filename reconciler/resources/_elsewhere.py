@@ -20,8 +20,8 @@ async def see_it_nowhere_else(place: Place, *, also_later: bool = False) -> None
             break
         await place.clock.sleep(POLL_INTERVAL_S)
     if found.unknown:
-        text = f"{' and '.join(found.unknown)} did not report the resource's state in time"
-        raise ResourceError(text)
+        text = f"{' and '.join(found.unknown)} did not report the resource's state in time: "
+        raise ResourceError(text + "check that the agent runs there")
     runs = found.runs
     if also_later and found.strays:
         # The previous owner is known to have stopped the resource, whatever it reported earlier.

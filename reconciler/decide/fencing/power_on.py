@@ -14,7 +14,14 @@ from reconciler.decide.actions import Effect, PowerOn, Reason, Write
 from reconciler.decide.fencing.drills import drilled
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import FenceRecord
-from reconciler.decide.servers.membership import Standing, named_in_slot, standing, unreadable
+from reconciler.decide.servers.membership import (
+    Standing,
+    named_in_slot,
+    same_sessions,
+    session_may_predate,
+    standing,
+    unreadable,
+)
 from reconciler.decide.servers.pause import (
     pause_of,
 )
@@ -70,7 +77,10 @@ def plan_power_on(snapshot: Snapshot, keys: Keys, asked_off: list[str], room: in
                 effects.append(PowerOn(server, stored.record.at_wall))
             record = stored.record.model_copy(update=changes)
             reason = end[0] if end is not None else None
-            writes.append(Write(keys.fence(server), record, stored.mod_revision, reason))
+            # A session from before the fenced boot must not pass for the server's return.
+            doubted = end is not None and session_may_predate(snapshot, server, stored.mod_revision)
+            depends = same_sessions(snapshot, keys, server) if doubted else ()
+            writes.append(Write(keys.fence(server), record, stored.mod_revision, reason, depends))
     return PowerOnPlan(tuple(writes), tuple(effects), tuple(wake))
 
 

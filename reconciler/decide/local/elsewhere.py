@@ -60,10 +60,8 @@ def elsewhere(snapshot: Snapshot | None, resource: str, spec: object = None) -> 
     if has_run(snapshot, found.spec.group, resource):
         proven = is_proven(snapshot, resource, spec)
         return Elsewhere(is_new=False, strays=tuple(runs), is_proven=proven)
-    for server in servers:
-        if _runs_without_session(snapshot, server, resource):
-            is_outdated = snapshot.readiness[server].revision < snapshot.specs.revision
-            (unknown if is_outdated else runs).append(server)
+    # Only its agent can tell whether the resource was stopped since that report.
+    unknown += [s for s in servers if _runs_without_session(snapshot, s, resource)]
     return Elsewhere(tuple(runs), tuple(unknown), tuple(silent))
 
 

@@ -7,6 +7,7 @@ instance run a notification, acts, and has them run another. One step runs at a 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
+from reconciler.decide.keys import Keys
 from reconciler.decide.records.roles import InstanceRole, Intent, RoleChange, Stage
 from reconciler.decide.roles.election import is_overruled
 from reconciler.decide.roles.instances import has_diverged, has_one_primary, is_granted
@@ -40,6 +41,8 @@ def is_taken(snapshot: Snapshot, change: RoleChange) -> bool:
         return False
     stored = snapshot.changes.get(change.group)
     if stored is not None and session_may_predate(snapshot, change.actor, stored.mod_revision):
+        return True
+    if Keys(snapshot.specs.cluster.metadata.name).session(change.actor) in snapshot.unreadable:
         return True
     session = session_of(snapshot, change.actor)
     return session is not None and session.record.incarnation == change.incarnation

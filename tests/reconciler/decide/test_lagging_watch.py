@@ -92,11 +92,9 @@ def test_another_manager_blocks_the_grant():
 def test_a_resource_started_by_hand_blocks_the_first_start():
     scene = rebooted().resource("app").own("n1", proven={})
     scene.readiness["n2"] = ServerReadiness(server="n2", boot_id=SECOND, running=("app",))
-    assert elsewhere(scene.snapshot(), "app").unknown == ("n2",), "its specs are outdated"
-    scene.readiness["n2"] = scene.readiness["n2"].model_copy(update={"revision": 1})
-    assert elsewhere(scene.snapshot(), "app").runs == ("n2",)
-    assert elsewhere(scene.no_session("n2").snapshot(), "app").runs == ("n2",)
-    assert elsewhere(scene.suspect("n2").snapshot(), "app").runs == ()
+    assert elsewhere(scene.snapshot(), "app").unknown == ("n2",)
+    assert elsewhere(scene.no_session("n2").snapshot(), "app").unknown == ("n2",)
+    assert elsewhere(scene.suspect("n2").snapshot(), "app").unknown == ()
 
 
 def test_the_end_of_a_hold_compares_the_session():
@@ -184,3 +182,15 @@ def test_the_shutdown_of_a_large_cluster_ends_after_the_cold_start():
     scene = Scene(servers=names).own("n1").put("procedures", "cluster", procedure)
     scene.store(scene.decide())
     assert scene.tables["procedures"]["cluster"].record.state is ProcedureState.DONE
+
+
+def test_an_unreadable_session_does_not_end_a_change_of_roles():
+    change = RoleChange(group="web", actor="n2", incarnation=agent("n2"))
+    snapshot = Scene().no_session("n2").put("changes", "web", change).snapshot()
+    assert not is_taken(snapshot, change)
+    assert is_taken(replace(snapshot, unreadable={KEYS.session("n2")}), change)
+
+
+def test_cancelling_a_power_on_compares_the_session():
+    scene = Scene().own("n1").fenced("n2", covers=(SECOND,), power_on_due=True)
+    assert compares_session(scene, KEYS.fence("n2"))

@@ -42,3 +42,23 @@ async def test_a_value_for_a_server_without_a_session_can_be_read_back(kept):
     world.put(KEYS.attributes("n2"), Attributes(boot_id=boot("n2"), passing=SCORE).to_bytes())
     await store_change(state, scene.snapshot(), "pg", Change("n2", "master-pg", "-1000", kept=kept))
     assert view_of(scene.snapshot()).attributes["n2"] == {"master-pg": "-1000"}
+
+
+@pytest.mark.parametrize("stored_boot", [1, 2])
+async def test_an_unchanged_value_is_written_again_only_for_a_new_boot(stored_boot):
+    world, scene = World(), Scene()
+    state, session = world.agent("n1"), scene.tables["sessions"]["n2"].record
+    scene.tables["sessions"] = state.cache.maps["sessions"]
+    state.snapshot = scene.snapshot
+    key, value = KEYS.session("n2"), session.to_bytes()
+    state.cache.apply_own(key, value, world.put(key, value))
+    before = Attributes(boot_id=boot("n2"), passing=SCORE)
+    written = world.put(KEYS.attributes("n2"), before.to_bytes())
+    if stored_boot == 2:
+        world.put(key, session.model_copy(update={"boot_id": boot("n2", 2)}).to_bytes())
+
+    await store_change(state, scene.snapshot(), "pg", Change("n2", "master-pg", "100", kept=False))
+
+    item = await state.store.get(KEYS.attributes("n2"))
+    assert Attributes.from_bytes(item.value).in_boot(boot("n2", stored_boot)) == SCORE
+    assert (item.mod_revision == written) is (stored_boot == 1)
