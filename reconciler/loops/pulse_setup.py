@@ -30,7 +30,7 @@ from reconciler.decide.local.confirmation import (
 from reconciler.decide.records import Session
 from reconciler.decide.servers.expiry import longest_deadlines
 from reconciler.decide.snapshot import Specs
-from reconciler.loops.act import until_next_look
+from reconciler.loops.act import until_next_look, wait_for
 from reconciler.loops.own_announcements import announce_during_silences
 from reconciler.loops.state import AgentState
 from reconciler.ports.host import HostError
@@ -39,6 +39,7 @@ from specs.cluster import Timing
 from specs.server import WatchdogSpec
 
 KILL_LIST_EVERY_S = 1.0
+KILL_LIST_PAUSE_S = 0.1
 CONFIRM_PAUSES_S = (0.0, 0.001, 0.002, 0.005, 0.01, 0.05, 0.1, 0.3)
 KEYS_POLL_S = 1.0
 ANNOUNCED_AFTER_S = (0.0, 0.05, 0.2)
@@ -266,11 +267,19 @@ class PulseSetup:
         The list names what the daemon must kill if this agent stops and is not restarted in time.
         """
         await self._adopted.wait()
-        wake = self._state.new_wake()
+        wake, started, clock = self._state.new_wake(), asyncio.Event(), self._state.clock
+
+        def list_at_once() -> None:
+            wake.set()
+            started.set()
+
+        self._state.on_resource_started = list_at_once
         while True:
             wake.clear()
+            started.clear()
+            began = clock.now()
             held_until = self._peers.view().stretched_until
-            is_held = bool(held_until) and self._state.clock.now() < held_until
+            is_held = bool(held_until) and began < held_until
             try:
                 # Without records nothing starts, and the old list is more accurate about what a
                 # hold keeps.
@@ -278,8 +287,11 @@ class PulseSetup:
                     await self._send_kill_list()
             except HostError as error:
                 self._state.events.emit("kill_list_failed", error=str(error))
+            # Many starts in a row must not keep the agent busy with a long list.
+            if rest_s := min(KILL_LIST_PAUSE_S, 10 * (clock.now() - began)):
+                await clock.sleep(rest_s)
             await until_next_look(self._state, wake, KILL_LIST_EVERY_S)
-            await self._state.clock.sleep(0.1)
+            await wait_for(self._state, started, KILL_LIST_PAUSE_S - rest_s)
 
     async def _confirm_kill_list(self) -> bool:
         """Send the kill list now, and return whether the heartbeat daemon has confirmed it."""

@@ -104,6 +104,7 @@ class ResourceSlot:
         self.up_at = self._state.clock.now()
         self.start_ms = (self.up_at - began) * 1000
         self._note(ResourceState.ACTIVE, "")
+        self._state.on_resource_started()
         self._emit("resource_started", permit.epoch, duration_ms=round(self.start_ms, 1))
         self.end_drift(permit.epoch, repaired=True)
 

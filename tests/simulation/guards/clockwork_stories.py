@@ -5,7 +5,7 @@ import asyncio
 from dataclasses import replace
 
 from reconciler.decide.records import OperationKind, OperationPhase
-from tests.simulation.guards.stories import at_note, happened, others
+from tests.simulation.guards.stories import hang_at_start, happened, others
 from tests.support.simulator import restoring
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.devices import SPARES
@@ -86,7 +86,8 @@ async def hangs_right_after_a_start(cluster: SimCluster) -> None:
     await all_up(cluster)
     await ask(cluster, OperationKind.STOP, "group/a")
     cluster.world.hosts["n1"].bmc = "dead"
-    at_note(cluster, "up server=n1 group=a resource=a-0", lambda: cluster.hang_agent("n1"))
+    await asyncio.sleep(2.0)  # the kill list is empty again
+    hang_at_start(cluster, "n1", "a-0")
     cluster.operate(OperationKind.START, "group/a", "n1")
     await until(cluster, lambda: "a-0" in cluster.world.hosts["n1"].active, "a starts")
     deaf_to_all(cluster, "n1")

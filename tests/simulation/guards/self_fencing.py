@@ -12,7 +12,7 @@ from reconciler.pulse import deadman, witnesses
 from reconciler.pulse.watch import DeadMan
 from tests.simulation.guards.clockwork import no_freeze
 from tests.simulation.guards.clockwork_stories import deaf_to_all, moved_by_time
-from tests.simulation.guards.stories import at_note, happened
+from tests.simulation.guards.stories import hang_at_start, happened
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.ears import NETWORKS
 from tests.support.simulator.holding_setup import hold
@@ -81,7 +81,8 @@ async def unheard_right_after_a_start(cluster: SimCluster) -> None:
     """The agent hangs before its pulse knows what it has started."""
     await without_a_bmc(cluster)
     await ask(cluster, OperationKind.STOP, "group/a")
-    at_note(cluster, "up server=n1 group=a resource=a-0", lambda: cluster.hang_agent("n1"))
+    await asyncio.sleep(2.0)  # the kill list is empty again
+    hang_at_start(cluster, "n1", "a-0")
     cluster.operate(OperationKind.START, "group/a", "n1")
     await until(cluster, lambda: "a-0" in cluster.world.hosts["n1"].active, "a starts")
     deaf_to_all(cluster, "n1")

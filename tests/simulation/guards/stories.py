@@ -54,6 +54,17 @@ def at_note(cluster: SimCluster, words: str, do: "object") -> None:
     cluster.world.on_note = noted
 
 
+def hang_at_start(cluster: SimCluster, server: str, resource: str) -> None:
+    """Hang the agent as it starts the resource. With `at_note`, it might list it first."""
+
+    def noted(_: str) -> None:
+        if resource in cluster.world.hosts[server].active:
+            cluster.world.on_note = lambda _: None
+            cluster.hang_agent(server)
+
+    cluster.world.on_note = noted
+
+
 async def heartbeats_alone_are_cut(cluster: SimCluster) -> None:
     """Nobody hears it, but it lives and can answer through the store: nobody switches it off."""
     await all_up(cluster)
