@@ -28,7 +28,7 @@ from reconciler.decide.roles.tools import (
     may_only_score_itself,
     right_to_write,
 )
-from reconciler.decide.servers.membership import hears_majority, same_sessions
+from reconciler.decide.servers.membership import hears_majority, same_sessions, unreadable
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.owned_records import TIMEOUT_S, NotRead, read_record
 from reconciler.loops.state import AgentState
@@ -136,6 +136,8 @@ async def store_change(state: AgentState, snapshot: Snapshot, resource: str, cha
         snapshot = state.snapshot() or snapshot
         if (rights := right_to_write(snapshot, resource)) is None:
             return "this server's instance has been deposed"
+        if damage := unreadable(snapshot, state.keys.session(change.where)):
+            return damage
         # With a stale session, the write would drop the transient attributes of the current boot.
         session = same_sessions(snapshot, state.keys, *{change.where} - {CLUSTER})
         try:

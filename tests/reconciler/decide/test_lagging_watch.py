@@ -91,7 +91,9 @@ def test_another_manager_blocks_the_grant():
 
 def test_a_resource_started_by_hand_blocks_the_first_start():
     scene = rebooted().resource("app").own("n1", proven={})
-    scene.readiness["n2"] = ServerReadiness(server="n2", boot_id=SECOND, running=("app",))
+    scene.readiness["n2"] = ServerReadiness(
+        server="n2", boot_id=SECOND, running=("app",), revision=1
+    )
     assert elsewhere(scene.snapshot(), "app").unknown == ("n2",)
     assert elsewhere(scene.no_session("n2").snapshot(), "app").unknown == ("n2",)
     assert elsewhere(scene.suspect("n2").snapshot(), "app").unknown == ()

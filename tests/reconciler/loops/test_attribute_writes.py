@@ -1,5 +1,7 @@
 """A write of another server's attribute goes by its stored session, not by the cached one."""
 
+from dataclasses import replace
+
 import pytest
 
 from reconciler.decide.records.agent_metadata import Attributes
@@ -62,3 +64,12 @@ async def test_an_unchanged_value_is_written_again_only_for_a_new_boot(stored_bo
     item = await state.store.get(KEYS.attributes("n2"))
     assert Attributes.from_bytes(item.value).in_boot(boot("n2", stored_boot)) == SCORE
     assert (item.mod_revision == written) is (stored_boot == 1)
+
+
+async def test_nothing_is_written_for_a_server_whose_session_is_unreadable():
+    state = World().agent("n1")
+    snapshot = replace(Scene().no_session("n2").snapshot(), unreadable={KEYS.session("n2")})
+    state.snapshot = lambda: snapshot
+    change = Change("n2", "master-pg", "100", kept=False)
+    assert "cannot read" in await store_change(state, snapshot, "pg", change)
+    assert await state.store.get(KEYS.attributes("n2")) is None
