@@ -40,6 +40,7 @@ from specs.server import WatchdogSpec
 
 KILL_LIST_EVERY_S = 1.0
 KILL_LIST_PAUSE_S = 0.1
+PAUSE_PER_ENTRY_S = 0.002
 CONFIRM_PAUSES_S = (0.0, 0.001, 0.002, 0.005, 0.01, 0.05, 0.1, 0.3)
 KEYS_POLL_S = 1.0
 ANNOUNCED_AFTER_S = (0.0, 0.05, 0.2)
@@ -273,13 +274,12 @@ class PulseSetup:
             wake.set()
             started.set()
 
-        self._state.on_resource_started = list_at_once
+        self._state.after_start_attempt = list_at_once
         while True:
             wake.clear()
             started.clear()
-            began = clock.now()
             held_until = self._peers.view().stretched_until
-            is_held = bool(held_until) and began < held_until
+            is_held = bool(held_until) and clock.now() < held_until
             try:
                 # Without records nothing starts, and the old list is more accurate about what a
                 # hold keeps.
@@ -288,7 +288,7 @@ class PulseSetup:
             except HostError as error:
                 self._state.events.emit("kill_list_failed", error=str(error))
             # Many starts in a row must not keep the agent busy with a long list.
-            if rest_s := min(KILL_LIST_PAUSE_S, 10 * (clock.now() - began)):
+            if rest_s := min(KILL_LIST_PAUSE_S, PAUSE_PER_ENTRY_S * len(self._registered or ())):
                 await clock.sleep(rest_s)
             await until_next_look(self._state, wake, KILL_LIST_EVERY_S)
             await wait_for(self._state, started, KILL_LIST_PAUSE_S - rest_s)

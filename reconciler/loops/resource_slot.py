@@ -88,8 +88,7 @@ class ResourceSlot:
         began = self._state.clock.now()
         for attempt in range(retries + 1):
             try:
-                with reporting(self._show_progress):
-                    await self.driver.activate(permit)
+                await self._attempt_start(permit)
                 break
             except ResourceError as error:
                 self._note(ResourceState.FAILED, str(error))
@@ -104,9 +103,15 @@ class ResourceSlot:
         self.up_at = self._state.clock.now()
         self.start_ms = (self.up_at - began) * 1000
         self._note(ResourceState.ACTIVE, "")
-        self._state.on_resource_started()
         self._emit("resource_started", permit.epoch, duration_ms=round(self.start_ms, 1))
         self.end_drift(permit.epoch, repaired=True)
+
+    async def _attempt_start(self, permit: Permit) -> None:
+        try:
+            with reporting(self._show_progress):
+                await self.driver.activate(permit)
+        finally:
+            self._state.after_start_attempt()  # a failed start can leave processes too
 
     async def adopt(self, permit: Permit) -> None:
         """Take over the running resource. Raises `PermitExpired` or `ResourceError`."""

@@ -155,7 +155,7 @@ class AgentState:
         self.send_kill_list: Callable[[], Awaitable[bool]] = _nothing_to_list
         """Sends the kill list now, and tells whether the daemon has it. Raises `HostError`."""
         self.held_resources: Callable[[str], Mapping[str, Resource]] = lambda _: {}
-        self.on_resource_started: Callable[[], None] = lambda: None
+        self.after_start_attempt: Callable[[], None] = lambda: None
         self.on_challenge: Callable[[], None] = lambda: None
         self.on_decision: Callable[..., Callable[..., None]] = lambda *_: lambda _: None
         self.on_spare: Callable[[], None] = lambda: None

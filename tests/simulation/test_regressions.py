@@ -35,7 +35,7 @@ def test_the_dead_man_knows_a_group_as_soon_as_it_has_started(seed: int) -> None
         await all_up(cluster)
         await ask(cluster, OperationKind.STOP, "group/a")
         await asyncio.sleep(2.0)  # the kill list is empty again
-        hang_soon = partial(cluster.loop.call_later, 0.002, cluster.hang_agent, "n1")
+        hang_soon = partial(cluster.loop.call_later, 0.01, cluster.hang_agent, "n1")
         at_note(cluster, "up server=n1 group=a resource=a-1", hang_soon)
         cluster.operate(OperationKind.START, "group/a", "n1")
         await until(cluster, lambda: runs_on(cluster, "n1"), "a starts")

@@ -130,7 +130,7 @@ async def test_an_empty_kill_list_replaces_that_of_the_agent_before(
     peers.register = told.set_result
     state: Any = setup._state
     state.new_wake, state.next_look = asyncio.Event, float
-    state.clock = SimpleNamespace(sleep=asyncio.sleep, now=lambda: 1.0)
+    state.clock = SimpleNamespace(sleep=asyncio.sleep)
     loop = asyncio.create_task(setup.keep_kill_list())
     async with asyncio.timeout(10):
         assert await told == []
