@@ -22,7 +22,7 @@ def main() -> int:
     while sys.stdin.buffer.read(1):
         pass
     directory = sys.argv[1].rstrip("/") + "/"
-    for _ in range(TRIES):
+    for attempt in range(TRIES):
         left = [*_engines(directory), *_mounts(directory), *_loops(directory)]
         if not left:
             return 0
@@ -34,9 +34,21 @@ def main() -> int:
             _quietly("umount", "-l", path)
         for loop in loops:
             _quietly("losetup", "-d", loop)
+        if attempt >= TRIES // 5 and not _mounts(directory):
+            _remove_mount_points(directory)
         time.sleep(PAUSE_S)
     sys.stderr.write(f"reaper: these stay: {left}\n")
     return 1
+
+
+def _remove_mount_points(directory: str) -> None:
+    """Remove empty directories, which detaches what other mount namespaces have mounted on them.
+
+    A lab that started meanwhile has a private copy of each mount, which keeps the device busy.
+    """
+    for path in [path for path, _, _ in os.walk(directory)][1:]:
+        with suppress(OSError):
+            Path(path).rmdir()
 
 
 def _engines(directory: str) -> list[int]:
