@@ -6,7 +6,9 @@ sent again. A timeout is increased only after the new value has been published t
 
 import asyncio
 import json
+import math
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -28,7 +30,7 @@ from reconciler.decide.local.confirmation import (
     may_freeze,
 )
 from reconciler.decide.records import Session
-from reconciler.decide.servers.expiry import longest_deadlines
+from reconciler.decide.servers.expiry import has_unreadable_deadlines, longest_deadlines
 from reconciler.decide.snapshot import Specs
 from reconciler.loops.act import until_next_look, wait_for
 from reconciler.loops.own_announcements import announce_during_silences
@@ -67,6 +69,7 @@ class PulseSetup:
         self._watchdog = WatchdogKeeper()
         self._armed: tuple[float, float] | None = None  # timeout, stall
         self._deadline = 0.0
+        self._applied = self._saved = state.local_state.timeouts()
         self._registered: list[KillEntry] | None = None  # unknown: maybe a previous agent's
         self._listing = asyncio.Lock()
         state.send_kill_list = self._confirm_kill_list
@@ -110,6 +113,7 @@ class PulseSetup:
             return
         timing = specs.timing
         self._deadline = self._dead_man(timing.dead_man)
+        self._save_timeouts(self._deadline, self._applied[1])
         addresses = {name: server.spec.addresses for name, server in specs.servers.items()}
         ports = {name: port for name, s in specs.servers.items() if (port := s.spec.heartbeat_port)}
         networks = [n.name for n in specs.cluster.spec.networks if n.heartbeat]
@@ -157,19 +161,31 @@ class PulseSetup:
         An increase takes effect only after it has been published, and has been recorded in the
         ownership records of the groups that were granted with the old timeout.
         """
-        promise, bound = self._promise(), self._bound()
+        promise = self._promise()
         promised = promise.dead_man_s if promise and promise.dead_man_s else wanted
-        return min(wanted, promised, bound[0] if bound else wanted)
+        return min(wanted, promised, self._bound()[0])
 
-    def _bound(self) -> tuple[float, float] | None:
-        """Return the maximum dead-man and watchdog timeouts that the local groups' records allow.
+    def _bound(self) -> tuple[float, float]:
+        """Return the maximum dead-man and watchdog timeouts that this server's records allow.
 
-        Until the store has been read, return the timeouts that the heartbeat daemon currently uses.
+        While a record is unknown, the timeouts in use must not grow. A new heartbeat daemon has
+        none, so those that were last applied in this boot count.
         """
         snapshot, pulse = self._state.snapshot(), self._peers.view()
-        if snapshot is not None:
-            return longest_deadlines(snapshot)
-        return (pulse.dead_man_s, pulse.watchdog_s) if pulse.holds or pulse.self_fencing else None
+        recorded = longest_deadlines(snapshot) if snapshot is not None else None
+        dead_man_s, watchdog_s = recorded or (math.inf, math.inf)
+        if snapshot is None or has_unreadable_deadlines(snapshot):
+            dead_man_s = min(dead_man_s, pulse.dead_man_s or self._applied[0] or math.inf)
+            watchdog_s = min(watchdog_s, pulse.watchdog_s or self._applied[1] or math.inf)
+        return dead_man_s, watchdog_s
+
+    def _save_timeouts(self, dead_man_s: float, watchdog_s: float) -> None:
+        """Save the timeouts for the next agent. A full /run must not delay the heartbeats."""
+        self._applied = dead_man_s, watchdog_s
+        if self._applied != self._saved:
+            with suppress(OSError):  # `keep_watchdog` tries again
+                self._state.local_state.save_timeouts(*self._applied)
+                self._saved = self._applied
 
     async def keep_watchdog(self) -> None:
         """Keep the dead-man deadline and the watchdog in line with this server's spec."""
@@ -181,6 +197,7 @@ class PulseSetup:
                 if self._dead_man(specs.timing.dead_man) != self._deadline:
                     self.configure(specs)
                 self._arm_watchdog(specs)
+                self._save_timeouts(*self._applied)
             await until_next_look(self._state, wake, KILL_LIST_EVERY_S)
             await self._state.clock.sleep(0.1)
 
@@ -205,6 +222,7 @@ class PulseSetup:
         if not self._watchdog.is_open and not self._peers.view().pulse_alive:
             return  # opening the device arms it, and nobody would feed it
         device = Path(wanted.device) if wanted else Path()
+        self._save_timeouts(self._applied[0], arm[0])
         try:
             self._peers.arm(self._watchdog.descriptor(device), *arm)
         except OSError as error:
@@ -224,11 +242,10 @@ class PulseSetup:
         promise = self._promise()
         promised = promise.watchdog_s if promise else 0.0
         if wanted is None:
-            fed = promised or self._peers.status().watchdog_s
-            return fed if self._watchdog.is_open else 0.0
-        bound = self._bound()
+            fed = promised or self._peers.status().watchdog_s or self._applied[1]
+            return min(fed, self._bound()[1]) if self._watchdog.is_open else 0.0
         timeout = timing.watchdog_timeout(wanted.timeout, self._state.watchdog_turns)
-        return min(timeout, promised or timeout, bound[1] if bound else timeout)
+        return min(timeout, promised or timeout, self._bound()[1])
 
     def _terms_of(self, resource: str) -> dict[str, Any]:
         """Return what the heartbeat daemon must know about a resource that runs here."""

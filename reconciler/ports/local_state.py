@@ -54,3 +54,11 @@ class LocalState(Protocol):
     def save_started(self, group: str, started: Mapping[str, Any] | None) -> None:
         """Record a group's resources before they are started; None deletes the record."""
         ...
+
+    def timeouts(self) -> tuple[float, float]:
+        """Return the dead-man and watchdog timeouts last applied in this boot; 0 if unknown."""
+        ...
+
+    def save_timeouts(self, dead_man_s: float, watchdog_s: float) -> None:
+        """Record the timeouts until the next boot. Raises `OSError`."""
+        ...

@@ -138,7 +138,7 @@ SEEDS: tuple[tuple[int, str], ...] = (
     (3231, "nobody decided while a slow device was to switch the coordinator off"),
     (3787, "the owner of a frozen group was being fenced for a minute: it is shown, not a fault"),
     (2399, "a device of another server, after a store restore, hit its quorum: see 1101"),
-    (3253, "a server got its first proof six seconds after its start: not a fault"),
+    (3253, "a restarted agent raised its watchdog timeout before it had read its promise"),
     (311, "a server had no proof in the store that had just been restored: not a fault"),
     (703, "a stop of before the calm was stored after its last start: not a fault"),
     (125664067, "a lagging watch made an executor seem rebooted, and a second fence began"),

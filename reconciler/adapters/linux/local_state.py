@@ -30,6 +30,7 @@ class FileLocalState:
         self._groups = run_directory / "groups"
         self._dropped_markers = run_directory / "dropped-epochs"
         self._latest_store_path = run_directory / "latest-store.json"
+        self._timeouts_path = run_directory / "timeouts.json"
 
     def dropped_epochs(self) -> Mapping[str, int]:
         """Return the highest ownership epoch that this server has released, by group.
@@ -137,6 +138,16 @@ class FileLocalState:
             path.unlink(missing_ok=True)
         else:
             write_json(path, dict(started))
+
+    def timeouts(self) -> tuple[float, float]:
+        content = read_json(self._timeouts_path) or {}
+        try:
+            return float(content["dead_man_s"]), float(content["watchdog_s"])
+        except (KeyError, TypeError, ValueError):
+            return 0.0, 0.0
+
+    def save_timeouts(self, dead_man_s: float, watchdog_s: float) -> None:
+        write_json(self._timeouts_path, {"dead_man_s": dead_man_s, "watchdog_s": watchdog_s})
 
 
 def _known_store(found: Mapping[str, Any]) -> KnownStore:

@@ -127,6 +127,15 @@ def longest_deadlines(snapshot: Snapshot) -> tuple[float, float] | None:
     return min(one[0] for one in terms), min(one[1] for one in terms)
 
 
+def has_unreadable_deadlines(snapshot: Snapshot) -> bool:
+    """Return whether a record that may limit this server's timeouts is unreadable."""
+    if not snapshot.unreadable:
+        return False
+    keys = Keys(snapshot.specs.cluster.metadata.name)
+    groups = map(keys.group, snapshot.local_groups)
+    return unreadable(snapshot, keys.promise(snapshot.me), *groups) is not None
+
+
 def wait_s(record: Ownership) -> float | None:
     """Return how many seconds after the owner's session ends the group has certainly stopped.
 

@@ -1,6 +1,7 @@
 """Self-fencing: what a server promises, and when the coordinator may rely on it."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -8,7 +9,7 @@ import pytest
 from reconciler.decide.actions import Write
 from reconciler.decide.local.rights import may_activate
 from reconciler.decide.records import Hold, OperationKind, OperationPhase, Phase, Proof
-from reconciler.decide.servers.expiry import longest_deadlines
+from reconciler.decide.servers.expiry import has_unreadable_deadlines, longest_deadlines
 from reconciler.decide.servers.promises import FEATURE, needs_self_fencing
 from tests.reconciler.decide.expiry_setup import PROOFS, WAIT, D, W, takeover
 from tests.reconciler.decide.promises_setup import lost, owner, promised, proof, with_mirror
@@ -148,3 +149,10 @@ def test_the_promise_of_a_downgraded_agent_is_deleted() -> None:
     made = promised(Scene().session("n2", features=(FEATURE,)))
     assert promise_write(made) is None
     assert promise_write(made.session("n2")).record is None
+
+
+@pytest.mark.parametrize("key", [KEYS.promise("n2"), KEYS.group("web")])
+def test_an_unreadable_promise_or_ownership_may_limit_the_timeouts(key: str) -> None:
+    snapshot = owner().local("web", Phase.ONLINE).snapshot()
+    assert not has_unreadable_deadlines(replace(snapshot, unreadable={KEYS.promise("n1")}))
+    assert has_unreadable_deadlines(replace(snapshot, unreadable={key}))

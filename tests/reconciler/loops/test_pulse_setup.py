@@ -10,13 +10,15 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from reconciler.adapters.linux.local_state import FileLocalState
 from reconciler.decide.hearing import PeersView
 from reconciler.loops import pulse_setup, session
 from reconciler.loops.pulse_setup import PulseSetup
 from reconciler.pulse.watchdog import KernelWatchdog
 from specs.cluster import TimingSpec
 from specs.server import WatchdogSpec
-from tests.support.decide.build import Scene
+from tests.support.decide.build import KEYS, Scene
+from tests.support.simulator.ports import SimLocalState
 
 SPEC = WatchdogSpec(device="/dev/watchdog", timeout=5, stall=7)
 
@@ -25,7 +27,12 @@ class Agent:
     """A restarted agent, whose supervisor kept the open device."""
 
     def __init__(
-        self, told_s: float, *, fed_s: float = 0.0, granted_s: float | None = None
+        self,
+        told_s: float,
+        *,
+        fed_s: float = 0.0,
+        granted_s: float | None = None,
+        local_state: Any = None,
     ) -> None:
         self.armed: list[tuple[int, float, float]] = []
         self.lent: int | None = None
@@ -36,10 +43,12 @@ class Agent:
             boot_id="b1",
             cache=SimpleNamespace(maps={"sessions": sessions}),
             watchdog_turns=1,
-            snapshot=lambda: None,
+            snapshot=lambda: self.snapshot,
+            local_state=local_state or SimLocalState({}, {}),
             events=SimpleNamespace(emit=lambda *_, **__: None),
         )
         holds = granted_s is not None
+        self.snapshot = None if holds else Scene().snapshot()
         self.view = PeersView(0.0, dead_man_s=6.0, watchdog_s=granted_s or 0.0, holds=holds)
         peers: Any = SimpleNamespace(
             status=lambda: SimpleNamespace(watchdog_s=fed_s, watchdog_error=""),
@@ -72,6 +81,64 @@ def test_what_the_spec_does_not_want_any_more_is_fed_until_the_boot_is_over() ->
 @pytest.mark.parametrize("told", [{"told_s": 2.0}, {"told_s": 5.0, "granted_s": 2.0}])
 def test_a_longer_time_out_that_the_others_do_not_know_is_armed_as_it_was(told: Any) -> None:
     assert Agent(**told).look(SPEC) == [(3, 2.0, 7.0)]
+
+
+def before_the_records(local_state: Any = None, **daemon: float) -> Agent:
+    agent = Agent(told_s=0.0, local_state=local_state)
+    agent.setup._state.cache.maps["sessions"].clear()
+    agent.snapshot, agent.view = None, PeersView(0.0, **daemon)
+    return agent
+
+
+def test_an_idle_server_keeps_its_timeouts_until_it_has_read_its_promise() -> None:
+    agent = before_the_records(dead_man_s=6.0, watchdog_s=1.0)
+    assert (agent.setup._dead_man(9.0), agent.look(SPEC)) == (6.0, [(3, 1.0, 7.0)])
+    agent.snapshot = Scene().snapshot()
+    assert (agent.setup._dead_man(9.0), agent.look(SPEC)) == (9.0, [(3, 5.0, 7.0)])
+
+
+def configured(agent: Agent, directory: Path) -> float:
+    """Configure the daemon from the default specs, and return its dead-man timeout."""
+    sent, keys = [], directory / "keys"
+    keys.write_text('{"keys": []}')
+    agent.setup._config = SimpleNamespace(cluster="c", cluster_key_file=keys, heartbeat_port=1)
+    agent.setup._peers.configure = sent.append
+    agent.setup.configure(Scene().snapshot().specs)
+    return sent[0].dead_man
+
+
+@pytest.mark.parametrize("records", ["not read", "unreadable"])
+def test_a_new_agent_gives_a_new_daemon_the_timeouts_that_were_last_applied(
+    records: str, tmp_path: Path
+) -> None:
+    first = before_the_records(FileLocalState(tmp_path, tmp_path), dead_man_s=2.0, watchdog_s=1.0)
+    configured(first, tmp_path)
+    first.look(SPEC)
+    second = before_the_records(FileLocalState(tmp_path, tmp_path))
+    if records == "unreadable":
+        second.snapshot = replace(Scene().snapshot(), unreadable={KEYS.promise("n1")})
+    assert (configured(second, tmp_path), second.look(SPEC)) == (2.0, [(3, 1.0, 7.0)])
+    assert second.look(None) == [(3, 1.0, 0.0)]
+
+
+async def test_timeouts_that_cannot_be_saved_are_applied_and_saved_later(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    files, specs = FileLocalState(tmp_path, tmp_path), Scene().snapshot().specs
+    agent = before_the_records(files)
+    agent.setup._watchdog._descriptor = None
+    (tmp_path / "timeouts.json").mkdir()
+    assert configured(agent, tmp_path) == specs.timing.dead_man
+    (tmp_path / "timeouts.json").rmdir()
+    agent.setup._state.specs, agent.setup._state.new_wake = specs, asyncio.Event
+    monkeypatch.setattr(pulse_setup, "until_next_look", AsyncMock(side_effect=EOFError))
+    with pytest.raises(EOFError):
+        await agent.setup.keep_watchdog()
+    assert files.timeouts() == (specs.timing.dead_man, 0.0)
+
+
+def test_removing_the_watchdog_from_the_spec_does_not_raise_its_timeout() -> None:
+    assert Agent(told_s=5.0, granted_s=2.0).look(None) == [(3, 2.0, 0.0)]
 
 
 def test_a_shorter_one_is_taken_at_once() -> None:
@@ -149,6 +216,7 @@ async def test_an_agent_without_records_leaves_the_list_of_a_held_server(
     monkeypatch.setattr(pulse_setup, "kill_list", listed)
     monkeypatch.setattr(pulse_setup, "until_next_look", one_look)
     agent = Agent(told_s=0.0)
+    agent.snapshot = None
     agent.view, agent.setup._adopted = replace(agent.view, stretched_until=9.0), asyncio.Event()
     agent.setup._adopted.set()
     state: Any = agent.setup._state

@@ -188,7 +188,7 @@ class SimLocalState:
     write."""
 
     def __init__(self, disk: dict[str, Any], memory: dict[str, Any]) -> None:
-        self._disk = disk
+        self._disk, self._memory = disk, memory
         self._dropped = disk.setdefault("dropped", {})
         self._started = memory.setdefault("started", {})
 
@@ -226,6 +226,12 @@ class SimLocalState:
             self._started.pop(group, None)
         else:
             self._started[group] = started
+
+    def timeouts(self) -> tuple[float, float]:
+        return self._memory.get("timeouts", (0.0, 0.0))
+
+    def save_timeouts(self, dead_man_s: float, watchdog_s: float) -> None:
+        self._memory["timeouts"] = dead_man_s, watchdog_s
 
 
 async def _nothing(resource: Resource) -> None:

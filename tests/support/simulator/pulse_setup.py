@@ -66,6 +66,7 @@ class SimPulseSetup(PulseSetup):
         self._watchdog = SimKeeper(world, state.me)  # type: ignore[assignment]
         self._armed: tuple[float, float] | None = None
         self._deadline = 0.0
+        self._applied = self._saved = state.local_state.timeouts()
         self._registered, self._listing = None, asyncio.Lock()
         state.send_kill_list = self._confirm_kill_list
         self._has_watchdog = bool(world.variant.watchdog_s)
@@ -79,4 +80,5 @@ class SimPulseSetup(PulseSetup):
 
     def configure(self, specs: Specs) -> None:
         self._deadline = self._dead_man(specs.timing.dead_man)
+        self._save_timeouts(self._deadline, self._applied[1])
         self._tell(self._deadline)
