@@ -8,7 +8,6 @@ import asyncio
 import json
 import math
 from collections.abc import Callable
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -174,18 +173,23 @@ class PulseSetup:
         snapshot, pulse = self._state.snapshot(), self._peers.view()
         recorded = longest_deadlines(snapshot) if snapshot is not None else None
         dead_man_s, watchdog_s = recorded or (math.inf, math.inf)
-        if snapshot is None or has_unreadable_deadlines(snapshot):
+        armed_s = pulse.watchdog_s or self._applied[1]
+        if snapshot is None or (armed_s and has_unreadable_deadlines(snapshot)):
             dead_man_s = min(dead_man_s, pulse.dead_man_s or self._applied[0] or math.inf)
-            watchdog_s = min(watchdog_s, pulse.watchdog_s or self._applied[1] or math.inf)
+            watchdog_s = min(watchdog_s, armed_s or math.inf)
         return dead_man_s, watchdog_s
 
     def _save_timeouts(self, dead_man_s: float, watchdog_s: float) -> None:
         """Save the timeouts for the next agent. A full /run must not delay the heartbeats."""
-        self._applied = dead_man_s, watchdog_s
-        if self._applied != self._saved:
-            with suppress(OSError):  # `keep_watchdog` tries again
-                self._state.local_state.save_timeouts(*self._applied)
-                self._saved = self._applied
+        before, self._applied = self._applied, (dead_man_s, watchdog_s)
+        if self._applied == self._saved:
+            return
+        try:
+            self._state.local_state.save_timeouts(*self._applied)
+            self._saved = self._applied
+        except OSError as error:
+            if self._applied != before:  # not for each retry by `keep_watchdog`
+                self._state.events.emit("timeouts_not_saved", error=str(error))
 
     async def keep_watchdog(self) -> None:
         """Keep the dead-man deadline and the watchdog in line with this server's spec."""
@@ -222,16 +226,18 @@ class PulseSetup:
         if not self._watchdog.is_open and not self._peers.view().pulse_alive:
             return  # opening the device arms it, and nobody would feed it
         device = Path(wanted.device) if wanted else Path()
-        self._save_timeouts(self._applied[0], arm[0])
         try:
-            self._peers.arm(self._watchdog.descriptor(device), *arm)
+            descriptor = self._watchdog.descriptor(device)
+            self._state.watchdog_turns = self._watchdog.turns  # known only for an open device
+            arm = self._timeout(wanted, specs.timing), arm[1]
+            self._save_timeouts(self._applied[0], arm[0])
+            self._peers.arm(descriptor, *arm)
         except OSError as error:
             self._state.events.emit("watchdog_failed", error=f"{device}: {error.strerror}")
             return
         self._armed = arm
         self._state.hardware_watchdog = self._watchdog.is_hardware
         self._state.virtual_watchdog = self._watchdog.is_virtual
-        self._state.watchdog_turns = self._watchdog.turns
 
     def _timeout(self, wanted: WatchdogSpec | None, timing: Timing) -> float:
         """Return the timeout that the watchdog may have now, or 0 for no watchdog.

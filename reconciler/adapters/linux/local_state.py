@@ -140,14 +140,23 @@ class FileLocalState:
             write_json(path, dict(started))
 
     def timeouts(self) -> tuple[float, float]:
-        content = read_json(self._timeouts_path) or {}
         try:
+            content = read_json(self._timeouts_path) or {}
             return float(content["dead_man_s"]), float(content["watchdog_s"])
-        except (KeyError, TypeError, ValueError):
+        except (OSError, KeyError, TypeError, ValueError):
             return 0.0, 0.0
 
     def save_timeouts(self, dead_man_s: float, watchdog_s: float) -> None:
-        write_json(self._timeouts_path, {"dead_man_s": dead_man_s, "watchdog_s": watchdog_s})
+        content = {"dead_man_s": dead_man_s, "watchdog_s": watchdog_s}
+        try:
+            write_json(self._timeouts_path, content)
+        except OSError:
+            if not self._timeouts_path.is_file():
+                raise
+            # Outdated values must not stay. Overwriting needs no new block if /run is full.
+            with self._timeouts_path.open("r+") as file:
+                file.write(json.dumps(content))
+                file.truncate()
 
 
 def _known_store(found: Mapping[str, Any]) -> KnownStore:

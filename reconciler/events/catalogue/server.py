@@ -181,6 +181,13 @@ EVENTS: tuple[EventType, ...] = (
         "attach the agent's log.",
     ),
     warning(
+        "timeouts_not_saved",
+        "error",
+        "The dead-man and watchdog timeouts could not be saved. If the agent and the heartbeat "
+        "daemon both restart, they may use longer ones than other servers rely on.",
+        "Free space in /run before you increase a timeout. The agent retries.",
+    ),
+    warning(
         "kill_list_failed",
         "error",
         "The list of processes to kill in an emergency could not be updated. The heartbeat daemon "

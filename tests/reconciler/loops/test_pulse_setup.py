@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -127,14 +127,45 @@ async def test_timeouts_that_cannot_be_saved_are_applied_and_saved_later(
     files, specs = FileLocalState(tmp_path, tmp_path), Scene().snapshot().specs
     agent = before_the_records(files)
     agent.setup._watchdog._descriptor = None
+    agent.setup._state.events = events = Mock()
     (tmp_path / "timeouts.json").mkdir()
-    assert configured(agent, tmp_path) == specs.timing.dead_man
+    assert [configured(agent, tmp_path) for _ in range(2)] == [specs.timing.dead_man] * 2
+    assert [call.args for call in events.emit.call_args_list] == [("timeouts_not_saved",)]
+    assert files.timeouts() == (0.0, 0.0)
     (tmp_path / "timeouts.json").rmdir()
     agent.setup._state.specs, agent.setup._state.new_wake = specs, asyncio.Event
     monkeypatch.setattr(pulse_setup, "until_next_look", AsyncMock(side_effect=EOFError))
     with pytest.raises(EOFError):
         await agent.setup.keep_watchdog()
     assert files.timeouts() == (specs.timing.dead_man, 0.0)
+
+
+def test_a_full_run_directory_keeps_no_outdated_timeouts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    files = FileLocalState(tmp_path, tmp_path)
+    files.save_timeouts(360.0, 310.0)
+    monkeypatch.setattr(f"{FileLocalState.__module__}.write_json", Mock(side_effect=OSError))
+    files.save_timeouts(6.0, 1.0)
+    assert files.timeouts() == (6.0, 1.0)
+
+
+def test_without_a_watchdog_an_unreadable_record_limits_nothing() -> None:
+    agent = before_the_records(dead_man_s=6.0)
+    agent.snapshot = replace(Scene().snapshot(), unreadable={KEYS.promise("n1")})
+    assert agent.setup._dead_man(9.0) == 9.0
+
+
+def test_the_first_timeout_of_a_device_covers_both_turns(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(KernelWatchdog, "_identity", lambda _: "iTCO_wdt")
+    agent, device = before_the_records(pulse_alive=True), tmp_path / "watchdog"
+    agent.setup._watchdog._descriptor = None
+    device.touch()
+    ((opened, timeout, _),) = agent.look(SPEC.model_copy(update={"device": str(device)}), 4)
+    os.close(opened)
+    assert timeout == 10.0
 
 
 def test_removing_the_watchdog_from_the_spec_does_not_raise_its_timeout() -> None:
