@@ -12,7 +12,7 @@ import traceback
 from pathlib import Path
 from typing import NoReturn, TextIO
 
-from clusterctl.lab import init, kernel, links, nspawn, plan, power
+from clusterctl.lab import init, kernel, links, loops, nspawn, plan, power
 from clusterctl.lab.power import Ending
 
 NAMESPACES = (
@@ -150,14 +150,15 @@ def _run(lab: plan.Plan, node: plan.Node, stage: int) -> None:
     """Wait until the server powers off, and boot it again whenever it reboots."""
     directory = lab.node_directory(node.name)
     while True:
-        own = power.own_file_systems(lab, node)
-        _, status = os.waitpid(stage, 0)
-        ending = os.waitstatus_to_exitcode(status)
         mine = power.read(directory)
+        with power.held_file_systems(lab, node) as file_systems:
+            _, status = os.waitpid(stage, 0)
+            left = loops.attached_on(file_systems)
+        ending = os.waitstatus_to_exitcode(status)
         with power.locked(directory):
             if power.read(directory) != mine or not mine.on:
                 return  # somebody pressed a button meanwhile and has dealt with it
-            power.stop(lab, node, own)
+            power.stop(lab, node, left)
             if ending == Ending.POWERED_OFF:
                 power.write(directory, power.Power(on=False))
             if ending != Ending.RESET:

@@ -8,7 +8,7 @@ Called by power.py and down.py. Standard library only.
 """
 
 import os
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from pathlib import Path
 
@@ -36,8 +36,12 @@ def _numbers(pid: int) -> set[int]:
     return found
 
 
-def abort(numbers: Collection[int]) -> None:
-    """Make all further requests on these FUSE connections fail. Closed connections are ignored."""
+def abort(numbers: Collection[int], *, after: Callable[[], object] = lambda: None) -> None:
+    """Make all further requests on these FUSE connections fail. Closed connections are ignored.
+
+    If there are any, `after` runs first, in a child process. It may end the connections: new ones
+    that reuse their numbers are not aborted.
+    """
     if not numbers:
         return
     child = os.fork()
@@ -47,9 +51,14 @@ def abort(numbers: Collection[int]) -> None:
             kernel.unshare(kernel.CLONE_NEWNS)
             kernel.mount("none", "/", flags=kernel.MS_REC | kernel.MS_PRIVATE)
             kernel.mount("none", str(_CONTROL), "fusectl")
+            controls = []
             for number in numbers:
                 with suppress(OSError):
-                    (_CONTROL / str(number) / "abort").write_text("1")
+                    controls.append(os.open(_CONTROL / str(number) / "abort", os.O_WRONLY))
+            after()
+            for control in controls:
+                with suppress(OSError):
+                    os.write(control, b"1")
             status = 0
         finally:
             os._exit(status)

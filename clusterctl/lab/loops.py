@@ -123,8 +123,7 @@ def _is_idle(device: str) -> bool:
 def attached_on(file_systems: Collection[int]) -> dict[str, str]:
     """Return the loop devices whose backing files are on these file systems, with their `diskseq`.
 
-    Call this before the server stops, because the kernel then reuses the device numbers of its file
-    systems.
+    The file systems must still be mounted or open, because the kernel reuses device numbers.
     """
     found = _attached() if file_systems else {}
     return {

@@ -11,7 +11,7 @@ import fcntl
 import json
 import os
 import time
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import asdict, dataclass
 from enum import IntEnum
 from pathlib import Path
@@ -19,6 +19,7 @@ from pathlib import Path
 from clusterctl.lab import fuse, kernel, loops, plan
 
 KILL_TIMEOUT_S = 10.0
+_BOOT_MOUNTS = ("", "etc", "var", "run", "tmp", "dev/shm", "var/lib/clusterctl")
 
 
 class Ending(IntEnum):
@@ -156,11 +157,26 @@ def own_file_systems(lab: plan.Plan, node: plan.Node) -> set[int]:
     }
 
 
-def stop(lab: plan.Plan, node: plan.Node, file_systems: Collection[int] = ()) -> None:
+@contextlib.contextmanager
+def held_file_systems(lab: plan.Plan, node: plan.Node) -> Iterator[set[int]]:
+    """Keep the file systems with which the server booted open, and yield their device numbers.
+
+    Once the server has stopped, the kernel would give those numbers to the next mounts on the host.
+    """
+    init, numbers = read(lab.node_directory(node.name)).init, set()
+    with contextlib.ExitStack() as stack:
+        for path in _BOOT_MOUNTS:
+            with contextlib.suppress(OSError):  # the server has already stopped
+                descriptor = os.open(f"/proc/{init}/root/{path}", os.O_PATH | os.O_CLOEXEC)
+                stack.callback(os.close, descriptor)
+                numbers.add(os.fstat(descriptor).st_dev)
+        yield numbers & own_file_systems(lab, node)
+
+
+def stop(lab: plan.Plan, node: plan.Node, left: Mapping[str, str] | None = None) -> None:
     """Kill all processes of the server. The caller must hold the server's power lock.
 
-    If the server's init has already exited, pass an earlier result of `own_file_systems` as
-    `file_systems`.
+    If the server's init has already exited, pass its loop devices (`loops.attached_on`) as `left`.
     """
     directory = lab.node_directory(node.name)
     power = read(directory)
@@ -168,12 +184,10 @@ def stop(lab: plan.Plan, node: plan.Node, file_systems: Collection[int] = ()) ->
     root = _outermost(lab)
     for device in loops.mounted(root) if root else ():
         mounted.pop(device, None)  # this machine's: servers see them, and they stay
-    own = loops.attached_on(own_file_systems(lab, node) | set(file_systems))
+    own = {**(left or {}), **loops.attached_on(own_file_systems(lab, node))}
     served = own_connections(lab, node)
     raw = own_raw_devices(lab, node)
-    if power.init:
-        kernel.kill_and_wait(power.init, power.start, 0.0)
-        fuse.abort(served)
+    fuse.abort(served, after=lambda: kernel.kill_and_wait(power.init, power.start, 0.0))
     if power.init and not kernel.kill_and_wait(power.init, power.start, KILL_TIMEOUT_S):
         raise plan.LabError(f"{node.name}: its init (pid {power.init}) did not exit after SIGKILL")
     _empty_cgroup(lab.cgroup / node.name)

@@ -38,7 +38,8 @@ def test_who_waits_for_a_silent_program_gets_an_error_when_it_is_aborted(tmp_pat
             here = fuse.connections(waits.pid)
             assert len(here - before) == 1
             assert fuse.connections(waits.pid, waits.pid) == set()
-            fuse.abort(here - before)
+            fuse.abort(here - before, after=(tmp_path / "killed").touch)
+            assert (tmp_path / "killed").exists()
             assert waits.wait(DEADLINE_S) != 0
     finally:
         served.close()

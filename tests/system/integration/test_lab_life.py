@@ -5,8 +5,10 @@ import os
 import signal
 import subprocess
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 
+from clusterctl.lab import firmware, loops, power
 from tests.support.lab.lab_under_test import (
     SOURCE,
     LabUnderTest,
@@ -75,6 +77,31 @@ def test_power_off_detaches_what_the_server_left_and_nothing_else(tmp_path: Path
     finally:
         _run("losetup", "--detach", device)
         lab.down()
+
+
+def test_a_reset_spares_devices_on_file_systems_that_were_mounted_meanwhile(tmp_path: Path) -> None:
+    """The kernel gives the device numbers of a server's file systems to the next mounts."""
+    lab = LabUnderTest.start(tmp_path / "a", "--servers", "1", "--bare")
+    with ExitStack() as stack:
+        stack.callback(lab.down)
+        directory, strangers = lab.plan.node_directory("n1"), []
+        before = power.read(directory)
+        own = [_loop_device(lab, path).parent / "diskseq" for path in ("/var/d", "/run/d")]
+        attachments = {path: path.read_text() for path in own}
+        with power.locked(directory):  # delays the cleanup
+            lab.run("n1", "sh", "-c", f"echo b >{firmware.KEYS}")
+            events = lab.plan.cgroup / "n1/cgroup.events"
+            eventually(lambda: "populated 0" in events.read_text(), "the server has ended", 60)
+            for number in range(4):
+                (mount := tmp_path / str(number)).mkdir()
+                _run("mount", "-t", "tmpfs", "other", str(mount))
+                stack.callback(_run, "umount", "--lazy", str(mount))
+                (mount / "d").write_bytes(bytes(1 << 20))
+                strangers.append(_run("losetup", "--find", "--show", str(mount / "d")))
+                stack.callback(loops.detach, mount)
+        eventually(lambda: power.read(directory) != before, "the server has booted", 60)
+        assert [device for device in strangers if not _attached(device).exists()] == []
+        assert [path for path, at in attachments.items() if path.read_text() == at] == []
 
 
 def test_down_detaches_a_disk_without_a_file_system(tmp_path: Path) -> None:
