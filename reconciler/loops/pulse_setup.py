@@ -168,7 +168,8 @@ class PulseSetup:
         """Return the maximum dead-man and watchdog timeouts that this server's records allow.
 
         While a record is unknown, the timeouts in use must not grow. A new heartbeat daemon has
-        none, so those that were last applied in this boot count.
+        none, so those that were last applied in this boot count. Records limit only a server with a
+        watchdog, so an unreadable one does not matter without it.
         """
         snapshot, pulse = self._state.snapshot(), self._peers.view()
         recorded = longest_deadlines(snapshot) if snapshot is not None else None

@@ -143,7 +143,7 @@ class FileLocalState:
         try:
             content = read_json(self._timeouts_path) or {}
             return float(content["dead_man_s"]), float(content["watchdog_s"])
-        except (OSError, KeyError, TypeError, ValueError):
+        except (IsADirectoryError, KeyError, TypeError, ValueError):
             return 0.0, 0.0
 
     def save_timeouts(self, dead_man_s: float, watchdog_s: float) -> None:
