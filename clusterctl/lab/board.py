@@ -33,6 +33,8 @@ def boot(lab: plan.Plan, node: plan.Node) -> int:
     """
     directory = lab.node_directory(node.name)
     cgroup = lab.cgroup / node.name
+    with power.locked(directory, power.MOUNTS_LOCK):
+        pass  # an overlay cannot be mounted while the previous board keeps it open
     _remove_cgroups(cgroup)
     cgroup.mkdir(exist_ok=True)
     links.remove_cables(node)
@@ -151,14 +153,14 @@ def _run(lab: plan.Plan, node: plan.Node, stage: int) -> None:
     directory = lab.node_directory(node.name)
     while True:
         mine = power.read(directory)
-        with power.held_file_systems(lab, node) as file_systems:
+        with power.held_file_systems(lab, node, nspawn.SEPARATE) as file_systems:
             _, status = os.waitpid(stage, 0)
-            left = loops.attached_on(file_systems)
+            loops.drop(loops.attached_on(file_systems))
         ending = os.waitstatus_to_exitcode(status)
         with power.locked(directory):
             if power.read(directory) != mine or not mine.on:
                 return  # somebody pressed a button meanwhile and has dealt with it
-            power.stop(lab, node, left)
+            power.stop(lab, node)
             if ending == Ending.POWERED_OFF:
                 power.write(directory, power.Power(on=False))
             if ending != Ending.RESET:

@@ -36,10 +36,10 @@ def _numbers(pid: int) -> set[int]:
     return found
 
 
-def abort(numbers: Collection[int], *, after: Callable[[], object] = lambda: None) -> None:
+def abort(numbers: Collection[int], *, first: Callable[[], object] = lambda: None) -> None:
     """Make all further requests on these FUSE connections fail. Closed connections are ignored.
 
-    If there are any, `after` runs first, in a child process. It may end the connections: new ones
+    If there are any, `first` runs before, in a child process. It may end the connections: new ones
     that reuse their numbers are not aborted.
     """
     if not numbers:
@@ -55,7 +55,7 @@ def abort(numbers: Collection[int], *, after: Callable[[], object] = lambda: Non
             for number in numbers:
                 with suppress(OSError):
                     controls.append(os.open(_CONTROL / str(number) / "abort", os.O_WRONLY))
-            after()
+            first()
             for control in controls:
                 with suppress(OSError):
                     os.write(control, b"1")

@@ -75,7 +75,7 @@ def offered(pid: int) -> dict[str, str]:
 
 
 def drop(devices: Mapping[str, str]) -> None:
-    """Detach the result of `offered`, without asking for backing files whose engine is dead."""
+    """Detach devices by `diskseq`, without asking for backing files whose engine may be dead."""
     for device, at in devices.items():
         with suppress(OSError), Path(device).open("rb") as opened:
             if at and _attachment(device) == at:
@@ -125,9 +125,11 @@ def attached_on(file_systems: Collection[int]) -> dict[str, str]:
 
     The file systems must still be mounted or open, because the kernel reuses device numbers.
     """
+    # first, or it could be that of a device's next user
+    before = {one.name: _attachment(one.name) for one in Path("/sys/block").glob("loop*")}
     found = _attached() if file_systems else {}
     return {
-        device: _attachment(device)
+        device: before.get(Path(device).name, "")
         for device, backing in found.items()
         if backing[0] in file_systems
     }

@@ -11,7 +11,7 @@ import fcntl
 import json
 import os
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from dataclasses import asdict, dataclass
 from enum import IntEnum
 from pathlib import Path
@@ -19,7 +19,8 @@ from pathlib import Path
 from clusterctl.lab import fuse, kernel, loops, plan
 
 KILL_TIMEOUT_S = 10.0
-_BOOT_MOUNTS = ("", "etc", "var", "run", "tmp", "dev/shm", "var/lib/clusterctl")
+MOUNTS_LOCK = "mounts.lock"
+_BOOT_MOUNTS = ("/", "/etc", "/var", "/run", "/tmp", "/dev", "/dev/shm", "/var/lib/clusterctl")  # noqa: S108
 
 
 class Ending(IntEnum):
@@ -82,9 +83,9 @@ def write(directory: Path, power: Power) -> None:
 
 
 @contextlib.contextmanager
-def locked(directory: Path) -> Iterator[None]:
-    """Hold the lock that serialises changes of a server's power state."""
-    descriptor = os.open(directory / "power.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+def locked(directory: Path, name: str = "power.lock") -> Iterator[None]:
+    """Hold a lock of a server; by default the one that serialises changes of its power state."""
+    descriptor = os.open(directory / name, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX)
         yield
@@ -124,7 +125,7 @@ def _outermost(lab: plan.Plan) -> int:
 def own_connections(lab: plan.Plan, node: plan.Node) -> set[int]:
     """Return the FUSE connections that only this server has."""
     power = read(lab.node_directory(node.name))
-    return fuse.connections(power.init, _outermost(lab)) if power.running else set()
+    return fuse.connections(power.init, _outermost(lab) or os.getpid()) if power.running else set()
 
 
 def own_raw_devices(lab: plan.Plan, node: plan.Node) -> dict[str, str]:
@@ -158,14 +159,16 @@ def own_file_systems(lab: plan.Plan, node: plan.Node) -> set[int]:
 
 
 @contextlib.contextmanager
-def held_file_systems(lab: plan.Plan, node: plan.Node) -> Iterator[set[int]]:
+def held_file_systems(lab: plan.Plan, node: plan.Node, more: Iterable[str]) -> Iterator[set[int]]:
     """Keep the file systems with which the server booted open, and yield their device numbers.
 
     Once the server has stopped, the kernel would give those numbers to the next mounts on the host.
+    `more` names further mount points. `MOUNTS_LOCK` is held meanwhile.
     """
-    init, numbers = read(lab.node_directory(node.name)).init, set()
-    with contextlib.ExitStack() as stack:
-        for path in _BOOT_MOUNTS:
+    directory = lab.node_directory(node.name)
+    init, numbers = read(directory).init, set()
+    with locked(directory, MOUNTS_LOCK), contextlib.ExitStack() as stack:
+        for path in (*_BOOT_MOUNTS, *more):
             with contextlib.suppress(OSError):  # the server has already stopped
                 descriptor = os.open(f"/proc/{init}/root/{path}", os.O_PATH | os.O_CLOEXEC)
                 stack.callback(os.close, descriptor)
@@ -173,21 +176,18 @@ def held_file_systems(lab: plan.Plan, node: plan.Node) -> Iterator[set[int]]:
         yield numbers & own_file_systems(lab, node)
 
 
-def stop(lab: plan.Plan, node: plan.Node, left: Mapping[str, str] | None = None) -> None:
-    """Kill all processes of the server. The caller must hold the server's power lock.
-
-    If the server's init has already exited, pass its loop devices (`loops.attached_on`) as `left`.
-    """
+def stop(lab: plan.Plan, node: plan.Node) -> None:
+    """Kill all processes of the server. The caller must hold the server's power lock."""
     directory = lab.node_directory(node.name)
     power = read(directory)
     mounted = loops.mounted(power.init) if power.running else {}
     root = _outermost(lab)
     for device in loops.mounted(root) if root else ():
         mounted.pop(device, None)  # this machine's: servers see them, and they stay
-    own = {**(left or {}), **loops.attached_on(own_file_systems(lab, node))}
+    own = loops.attached_on(own_file_systems(lab, node))
     served = own_connections(lab, node)
     raw = own_raw_devices(lab, node)
-    fuse.abort(served, after=lambda: kernel.kill_and_wait(power.init, power.start, 0.0))
+    fuse.abort(served, first=lambda: kernel.kill_and_wait(power.init, power.start, 0.0))
     if power.init and not kernel.kill_and_wait(power.init, power.start, KILL_TIMEOUT_S):
         raise plan.LabError(f"{node.name}: its init (pid {power.init}) did not exit after SIGKILL")
     _empty_cgroup(lab.cgroup / node.name)
