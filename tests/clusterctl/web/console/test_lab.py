@@ -3,6 +3,7 @@
 import asyncio
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -147,5 +148,8 @@ async def test_a_night_at_the_console(demo: tuple[Lab, str], chromium: Chromium)
         await page.reload()
         await sees(page, "stale", "No quorum")
         assert await page.locator("[data-changes]").count() == 0
-    finally:
-        await screenshot(page, "no-quorum")
+    except Exception:
+        with suppress(Exception):  # Playwright's errors would hide the first one
+            await screenshot(page, "failure")
+        raise
+    await screenshot(page, "no-quorum")
