@@ -56,7 +56,10 @@ class LocalState(Protocol):
         ...
 
     def timeouts(self) -> tuple[float, float]:
-        """Return the dead-man and watchdog timeouts last applied in this boot; 0 if unknown."""
+        """Return the dead-man and watchdog timeouts last applied in this boot; 0 if unknown.
+
+        Raises `OSError` if they cannot be read, which must not remove the limit that they set.
+        """
         ...
 
     def save_timeouts(self, dead_man_s: float, watchdog_s: float) -> None:

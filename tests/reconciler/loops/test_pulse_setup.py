@@ -150,6 +150,12 @@ def test_a_full_run_directory_keeps_no_outdated_timeouts(
     assert files.timeouts() == (6.0, 1.0)
 
 
+def test_a_read_error_is_not_taken_for_missing_timeouts(tmp_path: Path) -> None:
+    (tmp_path / "timeouts.json").symlink_to("timeouts.json")
+    with pytest.raises(OSError, match="symbolic links"):
+        FileLocalState(tmp_path, tmp_path).timeouts()
+
+
 def test_without_a_watchdog_an_unreadable_record_limits_nothing() -> None:
     agent = before_the_records(dead_man_s=6.0)
     agent.snapshot = replace(Scene().snapshot(), unreadable={KEYS.promise("n1")})
