@@ -177,15 +177,16 @@ class PoisonPillDevice:
             disk.write_pill(str(promise["boot_id"]))
             attempt.pause(wait)
             attempt.check()
-            now = disk.promise()
+            before = disk.promise()
             attempt.pause(_LISTEN_S)
+            now = disk.promise()
             # If a later boot has made a promise, this boot has ended too.
             if now["boot_id"] == promise["boot_id"]:
                 if any(now[term] != promise[term] for term in ("watchdog_s", "patience_s")):
                     # The promise changed before the server could see the pill, so the waiting time
                     # was calculated from stale values.
                     raise FenceError(f"{self._settings.server} changed its watchdog settings")
-                if disk.promise() != now:
+                if now != before:
                     text = (
                         f"{self._settings.server} still writes to the disk, so it is still running"
                     )

@@ -161,6 +161,20 @@ async def test_a_new_boot_proves_the_end_of_the_old_one(
     assert not server.box.pill  # the pill was not for this boot
 
 
+async def test_the_first_write_of_a_new_boot_is_not_taken_for_one_of_the_old(
+    disk: Path, server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    boots = iter(("boot-1", "boot-2"))
+
+    def meanwhile(*_: object) -> None:
+        server.box.boot_id = next(boots)
+        server.visit()
+
+    server.visit()
+    monkeypatch.setattr(Attempt, "pause", meanwhile)
+    assert (await device(disk).power_off(later(), BOOTS)).boot_id == "boot-1"
+
+
 async def test_nothing_is_written_when_the_right_to_fence_ends_too_early(
     disk: Path, server: Server
 ) -> None:

@@ -154,12 +154,13 @@ class SimPill:
         self._world.note("pill_written", server=self._victim, by=self._me, boot_id=boot_id)
         self._world.emit(Pill(self._world.loop.now, self._victim, boot_id))
         await self._clock.sleep(wait)
-        now = self._promise()
+        before = self._promise()
         await self._clock.sleep(LISTEN_S)
+        now = self._promise()
         if now["boot_id"] == boot_id:
             if any(now[term] != promise[term] for term in ("watchdog_s", "patience_s")):
                 raise FenceError(f"{self._victim} changed its watchdog settings")
-            if self._promise() != now:
+            if now != before:
                 raise FenceError(f"{self._victim} still writes, although it must be over")
         return PowerOffReport(PowerState.ON, PowerState.OFF, None, 10.0, boot_id)
 
