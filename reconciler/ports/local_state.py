@@ -58,7 +58,7 @@ class LocalState(Protocol):
     def timeouts(self) -> tuple[float, float]:
         """Return the dead-man and watchdog timeouts last applied in this boot; 0 if unknown.
 
-        Raises `OSError` if they cannot be read, which must not remove the limit that they set.
+        A missing or damaged record counts as unknown. Other read errors raise `OSError`.
         """
         ...
 
