@@ -148,7 +148,7 @@ async def test_a_night_at_the_console(demo: tuple[Lab, str], chromium: Chromium)
         await page.reload()
         await sees(page, "stale", "No quorum")
         assert await page.locator("[data-changes]").count() == 0
-    except Exception:
+    except Exception:  # raised again after the screenshot
         with suppress(Exception):  # Playwright's errors would hide the first one
             await screenshot(page, "failure")
         raise
