@@ -59,11 +59,13 @@ def whole(cluster: ClusterUnderTest) -> Iterator[ClusterUnderTest]:
 
 def test_a_crash_loop_of_the_owners_agent_disturbs_nothing(whole: ClusterUnderTest) -> None:
     owner, epoch, began = whole.owner(), whole.group()["epoch"], now_wall()
-    life, end, kills = _life(whole), time.monotonic() + CRASH_LOOP_S, 0
-    while time.monotonic() < end:
-        kills += whole.break_("kill", f"{owner}/agent", check=False).status == 0
+    life, end, kills = _life(whole), time.monotonic() + CRASH_LOOP_S, []
+    while time.monotonic() < end or len(kills) < 4:
+        if whole.break_("kill", f"{owner}/agent", check=False).status == 0:
+            kills.append(now_wall())
         time.sleep(0.2)
-    assert kills > 3
+    # The session of a killed agent makes its server look online until it expires.
+    whole.wait_event("group_online", kills[-1], by=owner)
     whole.wait_servers()
     whole.wait_group(on=owner)
     assert whole.group()["epoch"] == epoch

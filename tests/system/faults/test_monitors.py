@@ -26,7 +26,7 @@ spec:
   target: group/web
   command: [sh, -c, "{command}"]
   interval: 1s
-  timeout: 1s
+  timeout: {timeout}
   retry: 0
   recovery: {{restarts: 0, failovers: 0}}
 """
@@ -72,14 +72,15 @@ def test_a_service_that_hangs_is_restarted_and_then_moved(watched: ClusterUnderT
     [
         ("hangs", "trap '' TERM; sleep 4242.5; sleep 4242.5", "did not finish within 1 s"),
         ("forks", "for i in 1 2 3 4; do setsid sleep 4242.5 & done; sleep 4242.5", "not finish"),
-        ("floods", "while :; do echo flood flood flood; done", "wrote more than"),
+        ("floods", "yes flood", "wrote more than"),
     ],
 )
 def test_an_ill_behaved_probe_harms_nobody(
     watched: ClusterUnderTest, name: str, command: str, reason: str
 ) -> None:
     path = watched.lab.directory / f"{name}.yaml"
-    path.write_text(ILL_BEHAVED.format(name=name, command=command))
+    timeout = "1m" if name == "floods" else "1s"  # the output limit must come first
+    path.write_text(ILL_BEHAVED.format(name=name, command=command, timeout=timeout))
     began, epoch = time.time(), watched.group()["epoch"]
     watched.ctl("apply", str(path))
     try:
