@@ -67,7 +67,7 @@ class PulseSetup:
         self._group_of, self._adopted = group_of, adopted
         self._watchdog = WatchdogKeeper()
         self._armed: tuple[float, float] | None = None  # timeout, stall
-        self._deadline = 0.0
+        self._deadline, self._has_waited = 0.0, False
         self._applied = self._saved = state.local_state.timeouts()
         self._registered: list[KillEntry] | None = None  # unknown: maybe a previous agent's
         self._listing = asyncio.Lock()
@@ -111,8 +111,8 @@ class PulseSetup:
             self._state.events.emit("server_not_in_specs", name=self._state.me)
             return
         timing = specs.timing
-        self._deadline = self._dead_man(timing.dead_man)
-        self._save_timeouts(self._deadline, self._applied[1])
+        if not self._choose_deadline(specs):
+            return
         addresses = {name: server.spec.addresses for name, server in specs.servers.items()}
         ports = {name: port for name, s in specs.servers.items() if (port := s.spec.heartbeat_port)}
         networks = [n.name for n in specs.cluster.spec.networks if n.heartbeat]
@@ -147,6 +147,33 @@ class PulseSetup:
                 },
             )
         )
+
+    def _choose_deadline(self, specs: Specs) -> bool:
+        """Set and save the dead-man timeout. Return False if no safe value is known yet."""
+        if self._must_wait(specs, self._applied[0] or self._peers.view().dead_man_s):
+            return False
+        self._deadline = self._dead_man(specs.timing.dead_man)
+        self._save_timeouts(self._deadline, self._applied[1] or self._peers.view().watchdog_s)
+        return True
+
+    def _must_wait(self, specs: Specs, last_s: float) -> bool:
+        """Return whether an earlier agent may have published a timeout that this one cannot find.
+
+        `last_s` is its saved value or the daemon's, or 0. Nobody feeds the watchdog during the
+        wait, so that is the last resort. The first wait is reported.
+        """
+        server, is_open = specs.servers.get(self._state.me), self._watchdog.is_open
+        if last_s or not (is_open or (server and server.spec.watchdog)):
+            return False
+        snapshot = self._state.snapshot()
+        if snapshot is not None and not has_unreadable_deadlines(snapshot):
+            return False
+        if not is_open and not self._state.local_state.started_groups():
+            return False  # nothing runs, and a start compares the timeouts with the records
+        if not self._has_waited:
+            self._has_waited = True
+            self._state.events.emit("timeouts_unknown")
+        return True
 
     def _promise(self) -> Session | None:
         """Return the store session of this boot, in which this server publishes its timeouts."""
@@ -223,6 +250,8 @@ class PulseSetup:
             self._state.watchdog_turns = self._watchdog.turns
         arm = self._timeout(wanted, specs.timing), (wanted.stall or 0.0) if wanted else 0.0
         if not arm[0] or arm == self._armed:
+            return
+        if self._must_wait(specs, self._applied[1] or self._peers.view().watchdog_s):
             return
         if not self._watchdog.is_open and not self._peers.view().pulse_alive:
             return  # opening the device arms it, and nobody would feed it

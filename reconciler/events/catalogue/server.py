@@ -184,8 +184,16 @@ EVENTS: tuple[EventType, ...] = (
         "timeouts_not_saved",
         "error",
         "The dead-man and watchdog timeouts could not be saved. If the agent and the heartbeat "
-        "daemon both restart, they may use longer ones than other servers rely on.",
-        "Free space in /run before you increase a timeout. The agent retries.",
+        "daemon both restart, a slow store can then get this server reset or fenced.",
+        "Free space in /run. The agent retries.",
+    ),
+    warning(
+        "timeouts_unknown",
+        "",
+        "The restarted agent does not know which timeouts other servers rely on. Until it has read "
+        "them from the store, a new heartbeat daemon feeds no watchdog, so this server can be "
+        "reset or fenced.",
+        "Check `clusterctl status` for store problems and unreadable records.",
     ),
     warning(
         "kill_list_failed",

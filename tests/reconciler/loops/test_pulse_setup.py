@@ -97,14 +97,14 @@ def test_an_idle_server_keeps_its_timeouts_until_it_has_read_its_promise() -> No
     assert (agent.setup._dead_man(9.0), agent.look(SPEC)) == (9.0, [(3, 5.0, 7.0)])
 
 
-def configured(agent: Agent, directory: Path) -> float:
-    """Configure the daemon from the default specs, and return its dead-man timeout."""
+def configured(agent: Agent, directory: Path) -> float | None:
+    """Configure the daemon from the default specs, and return its dead-man timeout, if any."""
     sent, keys = [], directory / "keys"
     keys.write_text('{"keys": []}')
     agent.setup._config = SimpleNamespace(cluster="c", cluster_key_file=keys, heartbeat_port=1)
     agent.setup._peers.configure = sent.append
     agent.setup.configure(Scene().snapshot().specs)
-    return sent[0].dead_man
+    return sent[0].dead_man if sent else None
 
 
 @pytest.mark.parametrize("records", ["not read", "unreadable"])
@@ -119,6 +119,57 @@ def test_a_new_agent_gives_a_new_daemon_the_timeouts_that_were_last_applied(
         second.snapshot = replace(Scene().snapshot(), unreadable={KEYS.promise("n1")})
     assert (configured(second, tmp_path), second.look(SPEC)) == (2.0, [(3, 1.0, 7.0)])
     assert second.look(None) == [(3, 1.0, 0.0)]
+
+
+@pytest.mark.parametrize("content", [None, "{", "{}"])
+@pytest.mark.parametrize("records", ["not read", "unreadable"])
+def test_without_saved_timeouts_a_new_daemon_waits_for_the_records(
+    content: str | None, records: str, tmp_path: Path
+) -> None:
+    if content is not None:
+        (tmp_path / "timeouts.json").write_text(content)
+    agent = before_the_records(FileLocalState(tmp_path, tmp_path))
+    agent.setup._state.events = events = Mock()
+    if records == "unreadable":
+        agent.snapshot = replace(Scene().snapshot(), unreadable={KEYS.promise("n1")})
+    for _ in range(2):
+        assert (configured(agent, tmp_path), agent.look(SPEC)) == (None, [])
+    assert [call.args for call in events.emit.call_args_list] == [("timeouts_unknown",)]
+    agent.snapshot = Scene().snapshot()
+    assert configured(agent, tmp_path) == agent.snapshot.specs.timing.dead_man
+    assert agent.look(SPEC) == [(3, 5.0, 7.0)]
+
+
+@pytest.mark.parametrize("has_group", [False, True])
+def test_a_closed_watchdog_waits_only_if_a_group_runs(has_group: bool, tmp_path: Path) -> None:
+    """After `systemctl stop`, nobody may hold the descriptor of a watchdog that still counts."""
+    agent, device = before_the_records(pulse_alive=True), tmp_path / "watchdog"
+    agent.setup._watchdog._descriptor = None
+    device.touch()
+    agent.setup._state.local_state.save_started("db", {"epoch": 1} if has_group else None)
+    armed = agent.look(SPEC.model_copy(update={"device": str(device)}))
+    agent.setup._watchdog.forget()
+    assert bool(armed) is not has_group
+
+
+def test_a_server_without_a_watchdog_never_waits(tmp_path: Path) -> None:
+    agent = before_the_records()
+    agent.setup._watchdog._descriptor = None
+    agent.setup._state.local_state.save_started("db", {"epoch": 1})
+    assert configured(agent, tmp_path) == Scene().snapshot().specs.timing.dead_man
+
+
+def test_a_known_dead_man_timeout_says_nothing_about_the_watchdog(tmp_path: Path) -> None:
+    agent = before_the_records(dead_man_s=2.0)
+    assert (configured(agent, tmp_path), agent.look(SPEC)) == (2.0, [])
+
+
+def test_after_an_upgrade_both_timeouts_of_the_running_daemon_are_saved_at_once(
+    tmp_path: Path,
+) -> None:
+    files = FileLocalState(tmp_path, tmp_path)
+    assert configured(before_the_records(files, dead_man_s=2.0, watchdog_s=1.0), tmp_path) == 2.0
+    assert files.timeouts() == (2.0, 1.0)
 
 
 async def test_timeouts_that_cannot_be_saved_are_applied_and_saved_later(

@@ -8,6 +8,7 @@ import pytest
 
 from reconciler.decide.records import OperationKind
 from reconciler.decide.servers import expiry
+from reconciler.loops.pulse_setup import PulseSetup
 from reconciler.pulse import deadman, witnesses
 from reconciler.pulse.watch import DeadMan
 from tests.simulation.guards.clockwork import no_freeze
@@ -17,6 +18,7 @@ from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.ears import NETWORKS
 from tests.support.simulator.holding_setup import hold
 from tests.support.simulator.play import never, until
+from tests.support.simulator.ports import SimLocalState
 from tests.support.simulator.scenarios import (
     all_up,
     ask,
@@ -163,6 +165,48 @@ async def longer_promise(cluster: SimCluster) -> None:
     await cut_off_for_good(cluster)
 
 
+async def _restart_into_longer_timeouts(
+    cluster: SimCluster, *lost: str, late_s: float = 1.2
+) -> None:
+    """The next agent reads the new specs well before its promise."""
+    await without_a_bmc(cluster)
+    memory, crashed = cluster.world.hosts["n1"].memory, cluster.agents["n1"]
+    cluster.crash_agent("n1")
+    cluster.world.slow_watches["n1", cluster.keys.run] = late_s
+    variant = replace(cluster.world.variant, dead_man_s=5.0, watchdog_s=2.0)
+    cluster.specs = replace(make_specs(cluster.names, cluster.groups, variant), revision=2)
+    cluster.apply("n3")
+    if "file" in lost:
+        del memory["timeouts"]
+    while cluster.agents.get("n1", crashed) is crashed:  # noqa: ASYNC110 - virtual time
+        await asyncio.sleep(0.0005)
+    if "daemon" in lost:
+        cluster.kill_pulse("n1", 0.01)
+        del memory["pulse"]["deadline"]
+    await asyncio.sleep(0.5)
+    cluster.world.slow_watches.clear()
+    await asyncio.sleep(10.0)
+
+
+async def upgraded_into_longer_timeouts(cluster: SimCluster) -> None:
+    """Only the running daemon knows the promised timeouts."""
+    await _restart_into_longer_timeouts(cluster, "file")
+    expect(not happened(cluster, "watchdog_bit"), "nobody is reset")
+
+
+async def new_daemon_and_longer_timeouts(cluster: SimCluster) -> None:
+    """Only the saved file has the promised timeouts."""
+    await _restart_into_longer_timeouts(cluster, "daemon")
+    expect(not happened(cluster, "watchdog_bit"), "nobody is reset")
+
+
+async def timeouts_lost_and_longer(cluster: SimCluster) -> None:
+    """Only the store has the promised timeouts."""
+    await _restart_into_longer_timeouts(cluster, "file", "daemon", late_s=0.3)
+    expect(happened(cluster, "timeouts_unknown"), "the wait is reported")
+    expect(not happened(cluster, "watchdog_bit"), "the wait ends in time")
+
+
 STORIES = (
     plug_pulled,
     cut_off_and_back,
@@ -174,6 +218,9 @@ STORIES = (
     heard_now_and_then,
     held_without_a_bmc,
     longer_promise,
+    upgraded_into_longer_timeouts,
+    new_daemon_and_longer_timeouts,
+    timeouts_lost_and_longer,
 )
 
 
@@ -226,6 +273,22 @@ def no_bound_by_the_promise(patch: Patch) -> None:
     patch.setattr("reconciler.loops.pulse_setup.longest_deadlines", lambda _: None)
 
 
+def no_bound_before_the_records(patch: Patch) -> None:
+    """A restarted agent increases no timeout before it has read its promise."""
+    real, unlimited = PulseSetup._bound, (float("inf"), float("inf"))
+    patch.setattr(PulseSetup, "_bound", lambda it: real(it) if it._state.snapshot() else unlimited)
+
+
+def no_saved_timeouts(patch: Patch) -> None:
+    """A new heartbeat daemon gets the saved timeouts at once, so that it feeds the watchdog."""
+    patch.setattr(SimLocalState, "timeouts", lambda _: (0.0, 0.0))
+
+
+def no_wait_for_lost_timeouts(patch: Patch) -> None:
+    """Without saved timeouts, a new heartbeat daemon gets none until the promise is read."""
+    patch.setattr(PulseSetup, "_must_wait", lambda *_: False)
+
+
 GUARDS = (
     (no_self_fencing, hears_but_is_not_heard),
     (no_reset_for_the_unlisted, unheard_right_after_a_start),
@@ -235,4 +298,7 @@ GUARDS = (
     (no_unbroken_silence, heard_now_and_then),
     (no_look_at_the_hold, held_without_a_bmc),
     (no_bound_by_the_promise, longer_promise),
+    (no_bound_before_the_records, upgraded_into_longer_timeouts),
+    (no_saved_timeouts, new_daemon_and_longer_timeouts),
+    (no_wait_for_lost_timeouts, timeouts_lost_and_longer),
 )

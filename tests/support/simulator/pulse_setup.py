@@ -65,7 +65,7 @@ class SimPulseSetup(PulseSetup):
         self._group_of, self._adopted = group_of, adopted
         self._watchdog = SimKeeper(world, state.me)  # type: ignore[assignment]
         self._armed: tuple[float, float] | None = None
-        self._deadline = 0.0
+        self._deadline, self._has_waited = 0.0, False
         self._applied = self._saved = state.local_state.timeouts()
         self._registered, self._listing = None, asyncio.Lock()
         state.send_kill_list = self._confirm_kill_list
@@ -79,6 +79,5 @@ class SimPulseSetup(PulseSetup):
                 tasks.create_task(self.keep_watchdog())
 
     def configure(self, specs: Specs) -> None:
-        self._deadline = self._dead_man(specs.timing.dead_man)
-        self._save_timeouts(self._deadline, self._applied[1])
-        self._tell(self._deadline)
+        if self._choose_deadline(specs):
+            self._tell(self._deadline)

@@ -250,7 +250,7 @@ class ClientFaults:
 
     def watch_delay_s(self, prefix: str) -> float:
         world = self._world
-        lag = world.lag.get(self._server, 0.0)
+        lag = world.slow_watches.get((self._server, prefix), world.lag.get(self._server, 0.0))
         if prefix in self._cut:
             # It goes on at the own member, which has to catch up first.
             self._cut.discard(prefix)
