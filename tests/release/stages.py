@@ -1,5 +1,6 @@
 """What a release must pass. Each stage is one command that exits with 0 only if its claim holds."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 
 SEED = "{seed}"
@@ -16,6 +17,9 @@ _LONG = (
     "tests/system/services",
     "tests/system/packaging",
 )
+_SPLIT_BY = {"tests/reconciler": "mirror", "tests/system/integration": "pair"}
+"""The longest folders, each with the pytest keyword of the tests that get a stage of their own."""
+_MARKS = "-q --instafail -m 'long and not guest'"
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,22 +39,18 @@ def _make(target: str, arguments: str) -> str:
     return f'make {target} ARGS="{arguments}"'
 
 
-def _long_tests() -> tuple[Stage, ...]:
-    """Return one stage for each large folder, so that an interruption costs little."""
-    marks = "-q --instafail -m 'long and not guest'"
+def _long_tests() -> Iterator[Stage]:
+    """Yield one or two stages for each large folder, so that an interruption costs little."""
+    for folder in _LONG:
+        name, tests = f"long-{folder.rpartition('/')[2]}", f"{_MARKS} {folder}"
+        claim = f"The long tests in `{folder}` pass."
+        if word := _SPLIT_BY.get(folder):
+            part = f"The long {word} tests in `{folder}` pass."
+            yield Stage(f"long-{word}", part, _make("test-long", f"{tests} -k {word}"))
+            claim, tests = "So do its other long tests.", f"{tests} -k 'not {word}'"
+        yield Stage(name, claim, _make("test-long", tests))
     rest = " ".join(f"--ignore {folder}" for folder in _LONG)
-    stages = (
-        Stage(
-            f"long-{folder.rpartition('/')[2]}",
-            f"The long tests in `{folder}` pass.",
-            _make("test-long", f"{marks} {folder}"),
-        )
-        for folder in _LONG
-    )
-    return (
-        *stages,
-        Stage("long-rest", "All other long tests pass.", _make("test-long", f"{marks} {rest}")),
-    )
+    yield Stage("long-rest", "All other long tests pass.", _make("test-long", f"{_MARKS} {rest}"))
 
 
 def _fresh_roots() -> tuple[Stage, ...]:
