@@ -26,6 +26,11 @@ def drilled(snapshot: Snapshot, server: str) -> bool:
     return stored is not None and stored.record.is_running
 
 
+def is_returning(snapshot: Snapshot, server: str) -> bool:
+    """Return whether a fence drill is powering the server on, or waits for it to boot."""
+    return drilled(snapshot, server) and snapshot.drills[server].record.step is not DrillStep.OFF
+
+
 def device_digest(level: Mapping[str, Any]) -> str:
     """Return a digest of a fence level's spec. A new timeout does not call for a new drill."""
     fields = {name: value for name, value in level.items() if name != "timeout"}

@@ -8,7 +8,7 @@ device's report of a power-off is not a proof if any evidence contradicts it.
 from collections.abc import Sequence
 
 from reconciler.decide.actions import Effect, ExecuteFence, Reason, Write
-from reconciler.decide.fencing.drills import drilled, why_in_use
+from reconciler.decide.fencing.drills import drilled, is_returning, why_in_use
 from reconciler.decide.fencing.identities import known
 from reconciler.decide.fencing.lost_session import is_back
 from reconciler.decide.fencing.one_way import is_well
@@ -180,8 +180,9 @@ def _result(
         guid=done.guid,
         at_wall=snapshot.wall,
         duration_ms=done.duration_ms,
+        # A failed attempt may have undone a drill's power-on.
+        power_on_due=(confirmed or is_returning(snapshot, intent.victim))
         # An operator who requested the fence wants the server off, and powers it on by hand.
-        power_on_due=confirmed
         and intent.reason != FenceReason.ASKED
         # With others that missed a restore, it could form a majority of the old store.
         and not in_doubt(snapshot, intent.victim)

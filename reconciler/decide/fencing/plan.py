@@ -18,7 +18,7 @@ from reconciler.decide.fencing.attempts import (
     levels_to_try,
     retry_at,
 )
-from reconciler.decide.fencing.drills import drills_asked, to_switch_off
+from reconciler.decide.fencing.drills import drills_asked, is_returning, to_switch_off
 from reconciler.decide.fencing.execution import abandoned, execution
 from reconciler.decide.fencing.identities import known
 from reconciler.decide.fencing.levels import levels_in_force
@@ -115,10 +115,11 @@ def matters(snapshot: Snapshot, server: str) -> bool:
     That is the case if it has a session, may still run groups from before a restore of the store,
     or owns a group that is neither released nor proven stopped. The session of a witness does not
     count, because a witness is given no group. Nor does that of a server on which a group was left
-    running: its package may just have been removed, and a fence would end that group.
+    running: its package may just have been removed, and a fence would end that group. A server
+    that boots after a failed drill may still have its old session, which does not count either.
     """
     is_exempt = server in snapshot.specs.witnesses or server in _hosts_of_released(snapshot)
-    session = None if is_exempt else session_of(snapshot, server)
+    session = None if is_exempt or is_returning(snapshot, server) else session_of(snapshot, server)
     return (session is not None and not is_leaving(snapshot, server)) or _may_run(snapshot, server)
 
 

@@ -16,6 +16,7 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.records import FenceRecord
 from reconciler.decide.servers.membership import (
     Standing,
+    can_judge,
     named_in_slot,
     same_sessions,
     session_may_predate,
@@ -112,6 +113,8 @@ def _end(
 
 def _is_back(snapshot: Snapshot, server: str, record: FenceRecord) -> bool:
     """Return whether the server has booted again since the fence in `record`."""
+    if not record.proves_off and not can_judge(snapshot):
+        return False  # after a stall here, every server looks alive
     session, peer = snapshot.sessions.get(server), snapshot.peers.peers.get(server)
     if not record.proves_off and standing(snapshot, server) is not Standing.ONLINE:
         session = None  # that of the boot which a drill may have ended without a proof

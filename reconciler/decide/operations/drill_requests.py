@@ -23,8 +23,8 @@ from reconciler.decide.records import (
 from reconciler.decide.servers.going_down import reboot_in_the_way
 from reconciler.decide.servers.membership import (
     Standing,
+    can_judge,
     named_in_slot,
-    session_of,
     slot_open,
     standing,
     unreadable,
@@ -218,8 +218,7 @@ def _switch_on(case: _Case, drill: Stored[Drill], fence: Stored[FenceRecord]) ->
 
 def _coming_back(case: _Case, drill: Stored[Drill]) -> tuple[Write | None, list[Write]]:
     snapshot, server, record = case.snapshot, case.server, drill.record
-    session = session_of(snapshot, server)
-    if session is not None and standing(snapshot, server) is Standing.ONLINE:
+    if _is_here(snapshot, server):
         if record.detail:
             return case.ended(drill, DrillStep.OFF, False, record.detail)
         return case.ended(drill, DrillStep.BACK, True, _summarise(snapshot, record))
@@ -253,7 +252,8 @@ def _summarise(snapshot: Snapshot, drill: Drill) -> str:
 
 
 def _is_here(snapshot: Snapshot, server: str) -> bool:
-    return standing(snapshot, server) is Standing.ONLINE
+    # After a stall here, even a server that is off looks online until its session expires.
+    return can_judge(snapshot) and standing(snapshot, server) is Standing.ONLINE
 
 
 def drills_end(snapshot: Snapshot) -> list[float]:

@@ -188,6 +188,38 @@ def test_a_server_that_went_off_without_a_proof_is_switched_on_again() -> None:
     assert result(back(scene).decide()) == (FAILED, "switching off failed: reads on")
 
 
+def off_without_a_proof() -> Scene:
+    scene = fenced(begun().silence("n3"), outcome=FenceOutcome.FAILED, detail="reads on", attempt=2)
+    return scene.store(scene.decide())
+
+
+def booting_after_the_backoff(*, owns: bool) -> Scene:
+    """The session of the boot that the drill has ended is still in the store."""
+    scene = off_without_a_proof()
+    scene.fenced("n3", FenceOutcome.FAILED, attempt=2, age=10.0, power_on_tries=1)
+    return (scene.own("n3") if owns else scene).silence("n3").challenge("n3")
+
+
+def test_its_old_session_does_not_get_a_booting_server_fenced_again() -> None:
+    assert intent(booting_after_the_backoff(owns=False).decide()) is None
+
+
+def test_another_failed_fence_during_the_drill_is_followed_by_another_power_on() -> None:
+    scene = booting_after_the_backoff(owns=True)
+    scene.store(scene.decide())
+    assert scene.fence_slot is not None
+    scene.local_fences[scene.fence_slot.record.nonce] = LocalFence(FenceOutcome.FAILED, "reads on")
+    assert written(scene.decide(), KEYS.fence("n3")).power_on_due
+
+
+def test_a_stalled_coordinator_does_not_take_the_server_for_running() -> None:
+    """Right after its own stall, a heartbeat daemon suspects nobody."""
+    scene = fenced(begun(), outcome=FenceOutcome.FAILED, detail="reads on", attempt=2)
+    scene.pulse["paused"] = True
+    decision = scene.store(scene.decide()).at(1).decide()
+    assert (result(decision), decision.after_commit) == (None, (PowerOn("n3", 0.0),))
+
+
 def test_a_drill_that_nobody_can_carry_out_ends() -> None:
     scene = begun().members_answer("n1")
     assert intent(scene.decide()) is None

@@ -13,7 +13,8 @@ DRILL = ("fence", "drill", "n3", "--yes-i-mean", "n3")
 
 @pytest.fixture
 def three(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabUnderTest]:
-    with LabUnderTest.running(tmp_path_factory.mktemp("drill") / "d", "--servers", "3") as made:
+    directory, shown = tmp_path_factory.mktemp("drill") / "d", (("status",), ("events",))
+    with LabUnderTest.running(directory, "--servers", "3", shown=shown) as made:
         yield made
 
 
