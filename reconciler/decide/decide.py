@@ -245,7 +245,7 @@ def _as_coordinator(
     power_on = PowerOnPlan()
     if not fencing.results and not any(isinstance(w.record, FenceRecord) for w in writes):
         room = limit - len(writes)
-        power_on = plan_power_on(snapshot, keys, fences_requested(snapshot), room)
+        power_on = plan_power_on(snapshot, keys, fences_requested(snapshot), room, fencing.victim)
     writes.extend(power_on.writes)
     wake.extend(power_on.wake_at)
     while limit > 1 and _compared(writes[:limit]) > KEYS_OF_WRITES:

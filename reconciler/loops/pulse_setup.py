@@ -202,7 +202,8 @@ class PulseSetup:
         recorded = longest_deadlines(snapshot) if snapshot is not None else None
         dead_man_s, watchdog_s = recorded or (math.inf, math.inf)
         armed_s = pulse.watchdog_s or self._applied[1]
-        if snapshot is None or (armed_s and has_unreadable_deadlines(snapshot)):
+        has_watchdog = armed_s or self._watchdog.is_open
+        if snapshot is None or (has_watchdog and has_unreadable_deadlines(snapshot)):
             dead_man_s = min(dead_man_s, pulse.dead_man_s or self._applied[0] or math.inf)
             watchdog_s = min(watchdog_s, armed_s or math.inf)
         return dead_man_s, watchdog_s

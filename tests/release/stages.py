@@ -47,7 +47,8 @@ def _long_tests() -> Iterator[Stage]:
         if word := _SPLIT_BY.get(folder):
             part = f"The long {word} tests in `{folder}` pass."
             yield Stage(f"long-{word}", part, _make("test-long", f"{tests} -k {word}"))
-            claim, tests = "So do its other long tests.", f"{tests} -k 'not {word}'"
+            claim = f"The other long tests in `{folder}` pass."
+            tests = f"{tests} -k 'not {word}'"
         yield Stage(name, claim, _make("test-long", tests))
     rest = " ".join(f"--ignore {folder}" for folder in _LONG)
     yield Stage("long-rest", "All other long tests pass.", _make("test-long", f"{_MARKS} {rest}"))

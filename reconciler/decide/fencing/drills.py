@@ -31,6 +31,12 @@ def is_returning(snapshot: Snapshot, server: str) -> bool:
     return drilled(snapshot, server) and snapshot.drills[server].record.step is not DrillStep.OFF
 
 
+def has_drilled_session(snapshot: Snapshot, server: str) -> bool:
+    """Return whether the server's session is that of the boot which its drill powers off."""
+    session, drill = snapshot.sessions.get(server), snapshot.drills[server]
+    return session is not None and session.record.boot_id == drill.record.boot_id
+
+
 def device_digest(level: Mapping[str, Any]) -> str:
     """Return a digest of a fence level's spec. A new timeout does not call for a new drill."""
     fields = {name: value for name, value in level.items() if name != "timeout"}

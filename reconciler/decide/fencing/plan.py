@@ -18,7 +18,12 @@ from reconciler.decide.fencing.attempts import (
     levels_to_try,
     retry_at,
 )
-from reconciler.decide.fencing.drills import drills_asked, is_returning, to_switch_off
+from reconciler.decide.fencing.drills import (
+    drills_asked,
+    has_drilled_session,
+    is_returning,
+    to_switch_off,
+)
 from reconciler.decide.fencing.execution import abandoned, execution
 from reconciler.decide.fencing.identities import known
 from reconciler.decide.fencing.levels import levels_in_force
@@ -108,6 +113,12 @@ class FencingPlan:
     wake_at: tuple[float, ...] = ()
     unanswered: tuple[str, ...] = ()
 
+    @property
+    def victim(self) -> str | None:
+        """The server that this plan begins to fence."""
+        record = self.intent.record if self.intent else None
+        return record.victim if isinstance(record, FenceIntent) else None
+
 
 def matters(snapshot: Snapshot, server: str) -> bool:
     """Return whether the server would have to be fenced if it failed.
@@ -119,7 +130,8 @@ def matters(snapshot: Snapshot, server: str) -> bool:
     that boots after a failed drill may still have its old session, which does not count either.
     """
     is_exempt = server in snapshot.specs.witnesses or server in _hosts_of_released(snapshot)
-    session = None if is_exempt or is_returning(snapshot, server) else session_of(snapshot, server)
+    is_exempt |= is_returning(snapshot, server) and has_drilled_session(snapshot, server)
+    session = None if is_exempt else session_of(snapshot, server)
     return (session is not None and not is_leaving(snapshot, server)) or _may_run(snapshot, server)
 
 

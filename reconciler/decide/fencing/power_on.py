@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from reconciler.decide.actions import Effect, PowerOn, Reason, Write
 from reconciler.decide.fencing.drills import drilled
 from reconciler.decide.keys import Keys
-from reconciler.decide.records import FenceRecord
+from reconciler.decide.records import FenceOutcome, FenceRecord
 from reconciler.decide.servers.membership import (
     Standing,
     can_judge,
@@ -47,11 +47,14 @@ class PowerOnPlan:
     wake_at: tuple[float, ...] = ()
 
 
-def plan_power_on(snapshot: Snapshot, keys: Keys, asked_off: list[str], room: int) -> PowerOnPlan:
+def plan_power_on(
+    snapshot: Snapshot, keys: Keys, asked_off: list[str], room: int, victim: str | None
+) -> PowerOnPlan:
     """Plan which fenced servers the coordinator powers on.
 
     `asked_off` lists the servers that an operator wants to stay off. `room` is the number of writes
-    that still fit into the transaction. Further servers are left to a later decision.
+    that still fit into the transaction. Further servers are left to a later decision. `victim` is
+    the server that this decision begins to fence.
     """
     writes: list[Write] = []
     effects: list[Effect] = []
@@ -61,7 +64,7 @@ def plan_power_on(snapshot: Snapshot, keys: Keys, asked_off: list[str], room: in
             continue
         if unreadable(snapshot, keys.fence(server), keys.session(server)) is not None:
             continue
-        if named_in_slot(snapshot, server):
+        if server == victim or named_in_slot(snapshot, server):
             continue  # it is being switched off right now
         is_paused = pause_of(snapshot) is not None and not drilled(snapshot, server)
         # A power-on that stayed due would apply to a later boot that was shut down on purpose.
@@ -100,7 +103,8 @@ def _end(
     record = stored.record
     fencing = snapshot.specs.servers[server].spec.fencing
     stays_off = fencing is None or fencing.after_fence != "on"
-    if server in asked_off or (stays_off and not drilled(snapshot, server)):
+    is_confirmed = FenceOutcome.CONFIRMED_BY_PERSON in map(record.proof_for, record.covers)
+    if server in asked_off or is_confirmed or (stays_off and not drilled(snapshot, server)):
         return (None,)
     if snapshot.local_power_ons.get(server) == record.at_wall:
         return (Reason.of("server_powered_on", server=server),)

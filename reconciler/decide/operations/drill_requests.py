@@ -1,14 +1,15 @@
 """Runs a fence drill: powers a server off through its real fence levels, and on again.
 
 Invariants: a server that is in use is never powered off; one drill runs at a time; a server that
-may have gone off is powered on again, whether the drill passes or not.
+may have gone off is powered on again, whether the drill passes or not, unless an operator fences
+it or confirms that it is off.
 """
 
 from dataclasses import dataclass, replace
 
 from reconciler.decide.actions import Advice, Reason, Write
 from reconciler.decide.fencing.attempts import is_tried
-from reconciler.decide.fencing.drills import device_digest, why_in_use
+from reconciler.decide.fencing.drills import device_digest, has_drilled_session, why_in_use
 from reconciler.decide.fencing.plan import fences_requested, obstacle
 from reconciler.decide.fencing.power_on import gave_up
 from reconciler.decide.keys import Keys
@@ -16,6 +17,7 @@ from reconciler.decide.operations.steps import finish, running
 from reconciler.decide.records import (
     Drill,
     DrillStep,
+    FenceOutcome,
     FenceRecord,
     Operation,
     OperationPhase,
@@ -106,6 +108,12 @@ def drill_step(
         ), []
     if server not in snapshot.specs.servers:
         return case.ended(drill, drill.record.step, False, f"{server} was removed from the specs")
+    fence = snapshot.fences.get(server)
+    if fence and fence.record.proof_for(drill.record.boot_id) is FenceOutcome.CONFIRMED_BY_PERSON:
+        text = f"an operator confirmed that {server} is off"
+        return case.ended(
+            drill, DrillStep.OFF, False, Advice(text, f"clusterctl fence on {server}")
+        )
     if drill.record.step is DrillStep.OFF:
         return _switching_off(case, drill)
     return _coming_back(case, drill)
@@ -253,7 +261,8 @@ def _summarise(snapshot: Snapshot, drill: Drill) -> str:
 
 def _is_here(snapshot: Snapshot, server: str) -> bool:
     # After a stall here, even a server that is off looks online until its session expires.
-    return can_judge(snapshot) and standing(snapshot, server) is Standing.ONLINE
+    is_reliable = can_judge(snapshot) or not has_drilled_session(snapshot, server)
+    return is_reliable and standing(snapshot, server) is Standing.ONLINE
 
 
 def drills_end(snapshot: Snapshot) -> list[float]:

@@ -8,6 +8,7 @@ import pytest
 from reconciler.decide.actions import PowerOn
 from reconciler.decide.fencing.attempts import levels_to_try
 from reconciler.decide.fencing.drills import device_digest, drilled_levels
+from reconciler.decide.fencing.plan import matters
 from reconciler.decide.fencing.power_on import MAX_TRIES
 from reconciler.decide.operations.drill_requests import IDLE_S, RETURN_S
 from reconciler.decide.records import (
@@ -218,6 +219,36 @@ def test_a_stalled_coordinator_does_not_take_the_server_for_running() -> None:
     scene.pulse["paused"] = True
     decision = scene.store(scene.decide()).at(1).decide()
     assert (result(decision), decision.after_commit) == (None, (PowerOn("n3", 0.0),))
+
+
+def test_a_new_boot_is_back_even_for_a_stalled_coordinator_and_can_be_fenced() -> None:
+    scene = back(off())
+    scene.pulse["paused"] = True
+    assert (result(scene.decide()) or ("", ""))[0] is DONE
+    assert matters(scene.snapshot(), "n3")
+
+
+def test_no_decision_both_fences_a_server_and_powers_it_on() -> None:
+    scene = booting_after_the_backoff(owns=True)
+    decision = scene.fenced(
+        "n3", FenceOutcome.FAILED, attempt=3, age=0.5, power_on_due=True
+    ).decide()
+    assert intent(decision) is not None
+    assert decision.after_commit == ()
+
+
+@pytest.mark.parametrize("is_overwritten", [False, True])
+def test_a_confirmation_fails_the_drill_and_keeps_the_server_off(is_overwritten: bool) -> None:
+    person = FenceOutcome.CONFIRMED_BY_PERSON
+    if is_overwritten:  # by an attempt that was in progress
+        more = {"power_on_due": True, "earlier": {boot("n3"): person}}
+        scene = fenced(off_without_a_proof(), outcome=FenceOutcome.FAILED, **more)
+    else:
+        scene = fenced(begun().silence("n3"), outcome=person)
+    decision = scene.no_session("n3").at(1).decide()
+    text = "switching off failed: an operator confirmed that n3 is off: clusterctl fence on n3"
+    assert (result(decision), decision.after_commit) == ((FAILED, text), ())
+    assert not scene.store(decision).snapshot().fences["n3"].record.power_on_due
 
 
 def test_a_drill_that_nobody_can_carry_out_ends() -> None:

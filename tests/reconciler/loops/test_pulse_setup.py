@@ -210,6 +210,8 @@ def test_a_read_error_is_not_taken_for_missing_timeouts(tmp_path: Path) -> None:
 def test_without_a_watchdog_an_unreadable_record_limits_nothing() -> None:
     agent = before_the_records(dead_man_s=6.0)
     agent.snapshot = replace(Scene().snapshot(), unreadable={KEYS.promise("n1")})
+    assert agent.setup._dead_man(9.0) == 6.0  # open, although its timeout is unknown
+    agent.setup._watchdog._descriptor = None
     assert agent.setup._dead_man(9.0) == 9.0
 
 
