@@ -20,7 +20,7 @@ LEVEL_FEATURE = "drill-level"
 def drilled(snapshot: Snapshot, server: str) -> bool:
     """Return whether a fence drill of the server is running.
 
-    After a drill the server is always powered on again, regardless of its `afterFence` setting.
+    After a drill the server is powered on again, regardless of its `afterFence` setting.
     """
     stored = snapshot.drills.get(server)
     return stored is not None and stored.record.is_running
@@ -32,9 +32,10 @@ def is_returning(snapshot: Snapshot, server: str) -> bool:
 
 
 def has_drilled_session(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the server's session is that of the boot which its drill powers off."""
-    session, drill = snapshot.sessions.get(server), snapshot.drills[server]
-    return session is not None and session.record.boot_id == drill.record.boot_id
+    """Return whether the server's session is that of a boot which its drill may have ended."""
+    session, fence = snapshot.sessions.get(server), snapshot.fences.get(server)
+    boots = (snapshot.drills[server].record.boot_id, *(fence.record.covers if fence else ()))
+    return session is not None and session.record.boot_id in boots
 
 
 def device_digest(level: Mapping[str, Any]) -> str:

@@ -5,7 +5,7 @@ or every attempt has failed, so it survives a change of coordinator. Each attemp
 it is made.
 
 A server stays off if an operator has fenced it or asked to fence it, or if its spec now says
-`stay-off`. After a fence drill the server is always powered on.
+`stay-off`. A fence drill ignores that setting.
 """
 
 from dataclasses import dataclass
@@ -103,7 +103,8 @@ def _end(
     record = stored.record
     fencing = snapshot.specs.servers[server].spec.fencing
     stays_off = fencing is None or fencing.after_fence != "on"
-    is_confirmed = FenceOutcome.CONFIRMED_BY_PERSON in map(record.proof_for, record.covers)
+    proofs = set(map(record.proof_for, record.covers))
+    is_confirmed = FenceOutcome.CONFIRMED_BY_PERSON in proofs and None not in proofs
     if server in asked_off or is_confirmed or (stays_off and not drilled(snapshot, server)):
         return (None,)
     if snapshot.local_power_ons.get(server) == record.at_wall:

@@ -2,7 +2,7 @@
 
 Invariants: a server that is in use is never powered off; one drill runs at a time; a server that
 may have gone off is powered on again, whether the drill passes or not, unless an operator fences
-it or confirms that it is off.
+it, or a `fence confirm` of it is accepted.
 """
 
 from dataclasses import dataclass, replace
@@ -110,10 +110,7 @@ def drill_step(
         return case.ended(drill, drill.record.step, False, f"{server} was removed from the specs")
     fence = snapshot.fences.get(server)
     if fence and fence.record.proof_for(drill.record.boot_id) is FenceOutcome.CONFIRMED_BY_PERSON:
-        text = f"an operator confirmed that {server} is off"
-        return case.ended(
-            drill, DrillStep.OFF, False, Advice(text, f"clusterctl fence on {server}")
-        )
+        return _confirmed_by_operator(case, drill)
     if drill.record.step is DrillStep.OFF:
         return _switching_off(case, drill)
     return _coming_back(case, drill)
@@ -181,6 +178,14 @@ def _begin(case: _Case) -> tuple[Write | None, list[Write]]:
     begun = Reason.of("fence_drill_begun", server=server, who=stored.record.who)
     expected = before.mod_revision if before else 0
     return running(keys, stored), [Write(keys.drill(server), drill, expected, begun)]
+
+
+def _confirmed_by_operator(case: _Case, drill: Stored[Drill]) -> tuple[Write, list[Write]]:
+    """Fail the drill like any power-off that the device did not prove."""
+    parts = drill.record.detail, f"an operator confirmed that {case.server} is off"
+    failed = drill.record.model_copy(update={"detail": "; ".join(filter(None, parts))})
+    advice = Advice(failed.detail, f"clusterctl fence on {case.server}")
+    return case.ended(replace(drill, record=failed), DrillStep.OFF, False, advice)
 
 
 def _switching_off(case: _Case, drill: Stored[Drill]) -> tuple[Write | None, list[Write]]:

@@ -246,9 +246,26 @@ def test_a_confirmation_fails_the_drill_and_keeps_the_server_off(is_overwritten:
     else:
         scene = fenced(begun().silence("n3"), outcome=person)
     decision = scene.no_session("n3").at(1).decide()
-    text = "switching off failed: an operator confirmed that n3 is off: clusterctl fence on n3"
+    text = "switching off failed: " + ("reads on; " if is_overwritten else "")
+    text += "an operator confirmed that n3 is off: clusterctl fence on n3"
     assert (result(decision), decision.after_commit) == ((FAILED, text), ())
     assert not scene.store(decision).snapshot().fences["n3"].record.power_on_due
+
+
+def test_a_level_that_needed_a_confirmation_must_be_drilled_again() -> None:
+    scene = of_level(1)
+    fenced(scene.store(scene.decide()).silence("n3"), outcome=FenceOutcome.CONFIRMED_BY_PERSON)
+    assert drilled_levels(scene.store(scene.decide()).snapshot(), "n3") == (0,)
+
+
+def test_each_boot_that_the_drill_tried_to_end_is_powered_on() -> None:
+    """The server has rebooted between two attempts, and an old boot was once confirmed off."""
+    scene = fenced(back(begun()), outcome=FenceOutcome.FAILED, detail="reads on", attempt=2)
+    boots = {"covers": ("old", "n3-boot-2"), "earlier": {"old": FenceOutcome.CONFIRMED_BY_PERSON}}
+    scene.put("fences", "n3", scene.snapshot().fences["n3"].record.model_copy(update=boots))
+    scene.pulse["paused"] = True
+    assert scene.store(scene.decide()).at(1).decide().after_commit == (PowerOn("n3", 0.0),)
+    assert not matters(scene.snapshot(), "n3")
 
 
 def test_a_drill_that_nobody_can_carry_out_ends() -> None:
