@@ -76,7 +76,7 @@ missing_packages() {
     have keepalived || printf 'keepalived '
     have haproxy || printf 'haproxy '
   fi
-  case $wish in long | acceptance | data | bench) have mkfs.ext4 || printf 'e2fsprogs ' ;; esac
+  case $wish in test | long | acceptance | data | bench) have mkfs.ext4 || printf 'e2fsprogs ' ;; esac
   case $wish in long | bench) have chromium || printf 'chromium ' ;; esac
   [ "$wish" != long ] || [ -e /usr/share/doc/fonts-noto-cjk ] || printf 'fonts-noto-cjk '
   case $wish in long | acceptance) have keepalived || printf 'keepalived ' ;; esac
@@ -87,13 +87,13 @@ missing_packages() {
     ;;
   esac
   case $wish in test | long | acceptance) ;; *) return 0 ;; esac
-  for pair in systemd-nspawn:systemd-container dbus-daemon:dbus git:git; do
+  for pair in systemd-nspawn:systemd-container dbus-daemon:dbus git:git sysctl:procps; do
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
   done
   [ "$wish" != test ] || return 0
   # The services that `create` makes groups of, and what resource agents need.
   for pair in haproxy:haproxy mariadbd:mariadb-server tgtd:tgt nginx:nginx ganesha.nfsd:nfs-ganesha \
-    qemu-system-x86_64:qemu-system-x86 qemu-img:qemu-utils fuser:psmisc ps:procps curl:curl modprobe:kmod; do
+    qemu-system-x86_64:qemu-system-x86 qemu-img:qemu-utils fuser:psmisc curl:curl modprobe:kmod; do
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
   done
   for package in nfs-ganesha-vfs libodbc2 odbc-mariadb odbc-postgresql; do
