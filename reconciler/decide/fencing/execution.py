@@ -184,6 +184,7 @@ def _result(
         power_on_due=(confirmed or is_returning(snapshot, intent.victim))
         # An operator who requested the fence wants the server off, and powers it on by hand.
         and intent.reason != FenceReason.ASKED
+        and not _confirmed_meanwhile(snapshot, intent)
         # With others that missed a restore, it could form a majority of the old store.
         and not in_doubt(snapshot, intent.victim)
         and (after == "on" or drilled(snapshot, intent.victim)),
@@ -208,6 +209,14 @@ def _result(
         reason=None if instead else reason,
     )
     return put, _closed(snapshot, keys, intent, instead)
+
+
+def _confirmed_meanwhile(snapshot: Snapshot, intent: FenceIntent) -> bool:
+    """Return whether an operator has confirmed during this attempt that the victim is off."""
+    stored, slot = snapshot.fences.get(intent.victim), snapshot.fence_slot
+    if stored is None or slot is None or stored.mod_revision < slot.mod_revision:
+        return False
+    return stored.record.outcome is FenceOutcome.CONFIRMED_BY_PERSON
 
 
 def _proven_meanwhile(snapshot: Snapshot, intent: FenceIntent) -> bool:

@@ -64,7 +64,7 @@ def plan_power_on(
             continue
         if unreadable(snapshot, keys.fence(server), keys.session(server)) is not None:
             continue
-        if server == victim or named_in_slot(snapshot, server):
+        if named_in_slot(snapshot, server):
             continue  # it is being switched off right now
         is_paused = pause_of(snapshot) is not None and not drilled(snapshot, server)
         # A power-on that stayed due would apply to a later boot that was shut down on purpose.
@@ -72,6 +72,8 @@ def plan_power_on(
             continue  # somebody may be working on the hardware
         again_at = _again_at(stored)
         end = _end(snapshot, server, stored, asked_off)
+        if end is None and server == victim:
+            continue
         if end is None and snapshot.now < again_at:
             wake.append(again_at)
         elif len(writes) < room:

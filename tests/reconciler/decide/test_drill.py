@@ -252,6 +252,14 @@ def test_a_confirmation_fails_the_drill_and_keeps_the_server_off(is_overwritten:
     assert not scene.store(decision).snapshot().fences["n3"].record.power_on_due
 
 
+def test_an_attempt_that_succeeds_after_a_confirmation_powers_nothing_on() -> None:
+    scene = begun()
+    scene.store(scene.decide()).silence("n3").fenced("n3", FenceOutcome.CONFIRMED_BY_PERSON)
+    scene.local_fences[scene.fence_slot.record.nonce] = LocalFence(FenceOutcome.CONFIRMED_OFF, "")
+    record = written(scene.decide(), KEYS.fence("n3"))
+    assert (record.outcome, record.power_on_due) == (FenceOutcome.CONFIRMED_OFF, False)
+
+
 def test_a_level_that_needed_a_confirmation_must_be_drilled_again() -> None:
     scene = of_level(1)
     fenced(scene.store(scene.decide()).silence("n3"), outcome=FenceOutcome.CONFIRMED_BY_PERSON)
