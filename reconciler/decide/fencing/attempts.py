@@ -103,10 +103,15 @@ def is_tried(snapshot: Snapshot, victim: str, since: int) -> bool:
     slot = snapshot.fence_slot
     if fence.record.proves_off:
         # The record of an earlier fence is written again while its server is switched on.
-        no_attempt = slot is None or slot.mod_revision <= since
-        is_earlier = no_attempt and fence.record.power_on_tries > 0
+        has_attempt_ended = (
+            slot is not None
+            and slot.record.victim == victim
+            and slot.record.closed
+            and since < slot.mod_revision <= fence.mod_revision
+        )
+        is_earlier = fence.record.power_on_tries > 0 and not has_attempt_ended
         # After a poison pill, the next boot may already have a session when the result is stored.
-        if slot is not None and slot.record.closed and slot.mod_revision == fence.mod_revision:
+        if slot is not None and has_attempt_ended and slot.mod_revision == fence.mod_revision:
             return True
         return fence_is_current(snapshot, victim) and not is_earlier
     if slot is not None and slot.record.victim == victim and slot_open(snapshot):

@@ -199,7 +199,8 @@ def _result(
         attempt=intent.attempt,
         duration_ms=round(done.duration_ms, 1),
     )
-    if not confirmed and _proven_meanwhile(snapshot, intent):
+    may_yield = not confirmed or _confirmed_meanwhile(snapshot, intent)
+    if may_yield and _proven_meanwhile(snapshot, intent):
         # A proof that an operator or a device has given since then takes precedence.
         return (_closed(snapshot, keys, intent, instead or reason),)
     put = Write(

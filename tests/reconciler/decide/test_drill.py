@@ -256,8 +256,9 @@ def test_an_attempt_that_succeeds_after_a_confirmation_powers_nothing_on() -> No
     scene = begun()
     scene.store(scene.decide()).silence("n3").fenced("n3", FenceOutcome.CONFIRMED_BY_PERSON)
     scene.local_fences[scene.fence_slot.record.nonce] = LocalFence(FenceOutcome.CONFIRMED_OFF, "")
-    record = written(scene.decide(), KEYS.fence("n3"))
-    assert (record.outcome, record.power_on_due) == (FenceOutcome.CONFIRMED_OFF, False)
+    record = scene.store(scene.decide()).snapshot().fences["n3"].record
+    assert (record.outcome, record.power_on_due) == (FenceOutcome.CONFIRMED_BY_PERSON, False)
+    assert scene.fence_slot.record.closed
 
 
 def test_a_level_that_needed_a_confirmation_must_be_drilled_again() -> None:

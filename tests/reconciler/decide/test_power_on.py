@@ -153,3 +153,38 @@ def test_a_full_decision_leaves_the_rest_for_the_next_one() -> None:
         switched += [e.server for e in decision.after_commit if isinstance(e, PowerOn)]
         scene.store(decision)
     assert sorted(switched) == ["n3", "n4"]
+
+
+def asked_while_booting() -> Scene:
+    scene = due(power_on_tries=1)
+    return scene.operation(OperationKind.FENCE, "server/n3", phase=OperationPhase.RUNNING)
+
+
+def phase(scene: Scene) -> OperationPhase:
+    (stored,) = scene.snapshot().operations.values()
+    return stored.record.phase
+
+
+@pytest.mark.parametrize("other", [None, "n2"])
+def test_the_proof_from_before_a_power_on_does_not_answer_a_new_request(other) -> None:
+    scene = asked_while_booting()
+    if other:
+        scene.silence(other).slot(other)
+    for _ in range(3):
+        scene.store(scene.decide())
+    assert (record(scene).power_on_due, phase(scene)) == (False, OperationPhase.RUNNING)
+
+
+@pytest.mark.parametrize(
+    ("outcome", "expected"),
+    [
+        (FenceOutcome.CONFIRMED_OFF, OperationPhase.DONE),
+        (FenceOutcome.FAILED, OperationPhase.FAILED),
+    ],
+)
+def test_a_request_to_fence_a_booting_server_gets_the_devices_answer(outcome, expected) -> None:
+    scene = asked_while_booting().no_session("n2")
+    for _ in range(8):
+        scene.store(scene.decide())
+        scene.local_fences[scene.fence_slot.record.nonce] = LocalFence(outcome, "new")
+    assert (record(scene).detail, phase(scene)) == ("new", expected)
