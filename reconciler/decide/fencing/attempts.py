@@ -3,7 +3,7 @@
 Each online server tries each level once without delay. After that, retries use a backoff.
 """
 
-from reconciler.decide.records import DrillStep
+from reconciler.decide.records import DrillStep, FenceOutcome
 from reconciler.decide.servers.membership import (
     Standing,
     boots_of,
@@ -42,8 +42,9 @@ def _failed_attempts(snapshot: Snapshot, victim: str) -> int:
     drill = snapshot.drills.get(victim)
     if drill is not None and drill.record.is_running and drill.mod_revision > stored.mod_revision:
         return 0  # a drill starts with a fresh count
-    same_boot = set(boots_of(snapshot, victim)) & set(stored.record.covers)
-    return stored.record.attempt if same_boot else 0
+    boots, covers = set(boots_of(snapshot, victim)), set(stored.record.covers)
+    # Both are empty if an operator fences a server that has neither a session nor groups.
+    return stored.record.attempt if boots & covers or boots == covers else 0
 
 
 def failures(snapshot: Snapshot, victim: str) -> int:
@@ -102,18 +103,23 @@ def is_tried(snapshot: Snapshot, victim: str, since: int) -> bool:
         return False
     slot = snapshot.fence_slot
     if fence.record.proves_off:
-        # The record of an earlier fence is written again while its server is switched on.
-        has_attempt_ended = (
-            slot is not None
-            and slot.record.victim == victim
-            and slot.record.closed
-            and since < slot.mod_revision <= fence.mod_revision
-        )
-        is_earlier = fence.record.power_on_tries > 0 and not has_attempt_ended
-        # After a poison pill, the next boot may already have a session when the result is stored.
-        if slot is not None and has_attempt_ended and slot.mod_revision == fence.mod_revision:
-            return True
-        return fence_is_current(snapshot, victim) and not is_earlier
+        return _is_new_proof(snapshot, victim, since)
     if slot is not None and slot.record.victim == victim and slot_open(snapshot):
         return False  # one is under way, and may still work
     return not _failed_attempts(snapshot, victim) % _round(snapshot, victim)
+
+
+def _is_new_proof(snapshot: Snapshot, victim: str, since: int) -> bool:
+    """Return whether the proof was made after revision `since`.
+
+    The revision of its record does not tell: each step of a power-on writes that record again.
+    """
+    fence, slot = snapshot.fences[victim], snapshot.fence_slot
+    if slot is None or slot.record.victim != victim or slot.mod_revision <= since:
+        return fence_is_current(snapshot, victim) and not fence.record.power_on_tries
+    # After a poison pill, the next boot may already have a session when the result is stored.
+    if slot.record.closed and slot.mod_revision == fence.mod_revision:
+        return True
+    is_confirmed = fence.record.outcome is FenceOutcome.CONFIRMED_BY_PERSON
+    is_later = slot.mod_revision < fence.mod_revision
+    return fence_is_current(snapshot, victim) and (is_confirmed or is_later)

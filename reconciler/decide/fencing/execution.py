@@ -199,8 +199,9 @@ def _result(
         attempt=intent.attempt,
         duration_ms=round(done.duration_ms, 1),
     )
-    may_yield = not confirmed or _confirmed_meanwhile(snapshot, intent)
-    if may_yield and _proven_meanwhile(snapshot, intent):
+    # A drill must see the confirmation. Otherwise a device's proof wins: more groups accept it.
+    ends_drill = drilled(snapshot, intent.victim) and _confirmed_meanwhile(snapshot, intent)
+    if (ends_drill or not confirmed) and _proven_meanwhile(snapshot, intent):
         # A proof that an operator or a device has given since then takes precedence.
         return (_closed(snapshot, keys, intent, instead or reason),)
     put = Write(
@@ -224,6 +225,8 @@ def _proven_meanwhile(snapshot: Snapshot, intent: FenceIntent) -> bool:
     stored, slot = snapshot.fences.get(intent.victim), snapshot.fence_slot
     if stored is None or slot is None or stored.mod_revision < slot.mod_revision:
         return False
+    if intent.reason == FenceReason.ASKED and stored.mod_revision == slot.mod_revision:
+        return False  # an old proof, written again to cancel its power-on
     return all(stored.record.proof_for(boot) is not None for boot in intent.covers)
 
 

@@ -74,6 +74,8 @@ def test_an_operators_fence_of_a_server_that_is_off_ends_when_its_device_is_dead
     scene.slot("n3", covers=())
     scene.local_fences["intent"] = LocalFence(FenceOutcome.FAILED, "it did not answer")
     scene.store(scene.decide())
+    assert written(scene.decide(), KEYS.fence_slot).executor == "n2"
+    scene.fenced("n3", FenceOutcome.FAILED, covers=(), attempt=2)
     operation = written(scene.decide(), KEYS.operation("01"))
     assert operation.phase is OperationPhase.FAILED
 

@@ -155,8 +155,8 @@ def test_a_full_decision_leaves_the_rest_for_the_next_one() -> None:
     assert sorted(switched) == ["n3", "n4"]
 
 
-def asked_while_booting() -> Scene:
-    scene = due(power_on_tries=1)
+def asked_while_booting(tries=1) -> Scene:
+    scene = due(power_on_tries=tries)
     return scene.operation(OperationKind.FENCE, "server/n3", phase=OperationPhase.RUNNING)
 
 
@@ -182,9 +182,28 @@ def test_the_proof_from_before_a_power_on_does_not_answer_a_new_request(other) -
         (FenceOutcome.FAILED, OperationPhase.FAILED),
     ],
 )
-def test_a_request_to_fence_a_booting_server_gets_the_devices_answer(outcome, expected) -> None:
-    scene = asked_while_booting().no_session("n2")
+@pytest.mark.parametrize("tries", [0, 1])
+def test_a_request_to_fence_a_booting_server_gets_the_devices_answer(outcome, expected, tries):
+    scene = asked_while_booting(tries).no_session("n2")
     for _ in range(8):
         scene.store(scene.decide())
         scene.local_fences[scene.fence_slot.record.nonce] = LocalFence(outcome, "new")
     assert (record(scene).detail, phase(scene)) == ("new", expected)
+
+
+def test_a_request_to_fence_a_booting_server_tries_each_level() -> None:
+    scene = asked_while_booting().server("n3", levels=2).no_session("n2")
+    for _ in range(10):
+        intent = scene.store(scene.decide()).fence_slot.record
+        outcome = FenceOutcome.CONFIRMED_OFF if intent.level else FenceOutcome.FAILED
+        scene.local_fences = {} if intent.closed else {intent.nonce: LocalFence(outcome, "")}
+    assert (record(scene).level, phase(scene)) == (1, OperationPhase.DONE)
+
+
+def test_a_late_success_replaces_a_confirmation_and_powers_nothing_on() -> None:
+    """A group may accept only the device's proof."""
+    scene = Scene().own("n3").silence("n3").no_session("n3").slot("n3")
+    scene.fenced("n3", FenceOutcome.CONFIRMED_BY_PERSON)
+    scene.local_fences["intent"] = LocalFence(FenceOutcome.CONFIRMED_OFF, "")
+    found = record(scene.store(scene.decide()))
+    assert (found.outcome, found.power_on_due) == (FenceOutcome.CONFIRMED_OFF, False)
