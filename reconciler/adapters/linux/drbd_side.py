@@ -181,10 +181,13 @@ class DrbdSide:
         await self.admin("down")
 
     async def _run(self, *command: str) -> str:
-        code, output = await run(command, COMMAND_TIMEOUT_S, limit=OUTPUT_LIMIT)
+        what = _SECRET.sub("(secret)", " ".join(command))
+        try:
+            code, output = await run(command, COMMAND_TIMEOUT_S, limit=OUTPUT_LIMIT)
+        except HostError as error:  # it names the program, but not the subcommand
+            raise failed(what, str(error)) from error
         if code:
-            what, output = (_SECRET.sub("(secret)", text) for text in (" ".join(command), output))
-            raise failed(what, output or f"exit code {code}")
+            raise failed(what, _SECRET.sub("(secret)", output) or f"exit code {code}")
         return output
 
     async def set_up(self, plan: MirrorPlan, key: Path | None) -> None:

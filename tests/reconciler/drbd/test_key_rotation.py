@@ -61,6 +61,13 @@ async def test_an_error_does_not_show_the_secret(world: World) -> None:
     assert "c0ffee" not in f"{caught.value} {caught.value.output}"
 
 
+async def test_a_timeout_names_the_command_without_the_secret(world: World, monkeypatch) -> None:
+    monkeypatch.setattr(drbd_side, "COMMAND_TIMEOUT_S", 0.01)
+    with pytest.raises(HostError, match=r"exec sleep 600 .* timed out") as caught:
+        await world.side._run("sh", "-c", "exec sleep 600", "--shared-secret=c0ffee")
+    assert "c0ffee" not in str(caught.value)
+
+
 async def test_a_closed_gate_replaces_the_secret_and_stops_dialing(
     world: World, tmp_path: Path
 ) -> None:
