@@ -3,7 +3,7 @@
 Each online server tries each level once without delay. After that, retries use a backoff.
 """
 
-from reconciler.decide.records import DrillStep, FenceOutcome
+from reconciler.decide.records import DrillStep, FenceOutcome, OperationKind
 from reconciler.decide.servers.membership import (
     Standing,
     boots_of,
@@ -43,6 +43,14 @@ def _failed_attempts(snapshot: Snapshot, victim: str) -> int:
     if drill is not None and drill.record.is_running and drill.mod_revision > stored.mod_revision:
         return 0  # a drill starts with a fresh count
     boots, covers = set(boots_of(snapshot, victim)), set(stored.record.covers)
+    if not boots and not any(
+        op.record.kind is OperationKind.FENCE
+        and op.record.target == f"server/{victim}"
+        and op.record.is_open
+        and op.mod_revision < stored.mod_revision
+        for op in snapshot.operations.values()
+    ):
+        return 0  # a new request starts with a fresh count
     # Both are empty if an operator fences a server that has neither a session nor groups.
     return stored.record.attempt if boots & covers or boots == covers else 0
 
@@ -122,4 +130,5 @@ def _is_new_proof(snapshot: Snapshot, victim: str, since: int) -> bool:
         return True
     is_confirmed = fence.record.outcome is FenceOutcome.CONFIRMED_BY_PERSON
     is_later = slot.mod_revision < fence.mod_revision
-    return fence_is_current(snapshot, victim) and (is_confirmed or is_later)
+    is_kept = slot.record.closed and not fence.record.power_on_tries
+    return fence_is_current(snapshot, victim) and (is_confirmed or is_later or is_kept)

@@ -184,6 +184,7 @@ def _result(
         power_on_due=(confirmed or is_returning(snapshot, intent.victim))
         # An operator who requested the fence wants the server off, and powers it on by hand.
         and intent.reason != FenceReason.ASKED
+        and not _is_asked(snapshot, intent.victim)
         and not _confirmed_meanwhile(snapshot, intent)
         # With others that missed a restore, it could form a majority of the old store.
         and not in_doubt(snapshot, intent.victim)
@@ -225,7 +226,8 @@ def _proven_meanwhile(snapshot: Snapshot, intent: FenceIntent) -> bool:
     stored, slot = snapshot.fences.get(intent.victim), snapshot.fence_slot
     if stored is None or slot is None or stored.mod_revision < slot.mod_revision:
         return False
-    if intent.reason == FenceReason.ASKED and stored.mod_revision == slot.mod_revision:
+    is_rewritten = intent.reason == FenceReason.ASKED and stored.mod_revision == slot.mod_revision
+    if is_rewritten and not _confirmed_meanwhile(snapshot, intent):
         return False  # an old proof, written again to cancel its power-on
     return all(stored.record.proof_for(boot) is not None for boot in intent.covers)
 

@@ -8,6 +8,7 @@ import pytest
 
 from reconciler.decide.actions import PowerOn
 from reconciler.decide.decide import WRITES_PER_DECISION
+from reconciler.decide.fencing.execution import execution
 from reconciler.decide.fencing.power_on import FIRST_BACKOFF_S, MAX_TRIES, OFF_FOR_S
 from reconciler.decide.records import (
     FenceOutcome,
@@ -15,7 +16,7 @@ from reconciler.decide.records import (
     OperationKind,
     OperationPhase,
 )
-from reconciler.decide.snapshot import LocalFence
+from reconciler.decide.snapshot import LocalFence, LocalProbe
 from tests.support.decide.build import KEYS, Scene, boot, written
 
 FENCED_AT = 1_699_999_990.0
@@ -155,9 +156,12 @@ def test_a_full_decision_leaves_the_rest_for_the_next_one() -> None:
     assert sorted(switched) == ["n3", "n4"]
 
 
-def asked_while_booting(tries=1) -> Scene:
-    scene = due(power_on_tries=tries)
+def requested(scene: Scene) -> Scene:
     return scene.operation(OperationKind.FENCE, "server/n3", phase=OperationPhase.RUNNING)
+
+
+def asked_while_booting(tries=1) -> Scene:
+    return requested(due(power_on_tries=tries))
 
 
 def phase(scene: Scene) -> OperationPhase:
@@ -207,3 +211,32 @@ def test_a_late_success_replaces_a_confirmation_and_powers_nothing_on() -> None:
     scene.local_fences["intent"] = LocalFence(FenceOutcome.CONFIRMED_OFF, "")
     found = record(scene.store(scene.decide()))
     assert (found.outcome, found.power_on_due) == (FenceOutcome.CONFIRMED_OFF, False)
+
+
+def test_a_new_request_does_not_inherit_the_failures_of_an_old_one() -> None:
+    scene = Scene().no_session("n3").silence("n3")
+    scene.fenced("n3", FenceOutcome.FAILED, covers=(), attempt=8, age=0.0)
+    assert written(requested(scene).decide(), KEYS.fence_slot).attempt == 1
+
+
+def test_a_request_during_an_automatic_fence_keeps_the_server_off() -> None:
+    scene = requested(Scene().own("n3").silence("n3").no_session("n3").slot("n3"))
+    scene.local_fences["intent"] = LocalFence(FenceOutcome.CONFIRMED_OFF, "")
+    assert not record(scene.store(scene.decide())).power_on_due
+
+
+def test_a_confirmation_stored_together_with_an_attempt_survives_its_failure() -> None:
+    scene = requested(Scene().own("n3").silence("n3").no_session("n3")).members_answer("n1", "n2")
+    scene.operation(OperationKind.CONFIRM_FENCE, "server/n3", "02", boot_id=boot("n3"))
+    scene.local_probes["02"] = LocalProbe()
+    scene.store(scene.decide())
+    scene.local_fences[scene.fence_slot.record.nonce] = LocalFence(FenceOutcome.FAILED, "")
+    assert record(scene.store(scene.decide())).outcome is FenceOutcome.CONFIRMED_BY_PERSON
+
+
+def test_a_proof_that_arrives_during_a_failing_attempt_answers_the_request() -> None:
+    scene = requested(Scene())
+    scene.store(scene.decide()).silence("n3").fenced("n3")
+    scene.local_fences[scene.fence_slot.record.nonce] = LocalFence(FenceOutcome.FAILED, "")
+    scene.store(replace(scene.decide(), writes=execution(scene.snapshot(), KEYS)[0]))
+    assert phase(scene.store(scene.decide())) is OperationPhase.DONE
