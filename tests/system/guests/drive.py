@@ -18,7 +18,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from reconciler.adapters.linux import drbd_side
 from reconciler.adapters.linux.host import LinuxHost
 from reconciler.adapters.linux.probes import LinuxProbes
 from reconciler.binding import AdoptingDriver, BoundDriver, bind
@@ -36,8 +35,8 @@ from tests.support.resources.places import REGISTRY, RealClock
 RUN = Path("/run/clusterctl")
 KEY = Path("/run/cluster-key")
 SERVERS = {f"n{number}": {"private": f"10.77.0.{number}"} for number in (1, 2)}
-TIMEOUT_S = 120.0
-"""Replaces the product's timeouts: an emulated guest can take seconds to start one program."""
+OBSERVE_TIMEOUT_S = 120.0
+"""Replaces the types' own timeouts: an emulated guest can take seconds to start one program."""
 
 
 def _port() -> int:
@@ -159,7 +158,7 @@ class Drive:
         for name, resource in specs.resources.items():
             self._specs[name] = resource
             assert isinstance(resource.spec, ResourceType)
-            type(resource.spec).observe_timeout = TIMEOUT_S
+            type(resource.spec).observe_timeout = OBSERVE_TIMEOUT_S
             place = Place(
                 name=name,
                 group=resource.spec.group,
@@ -281,5 +280,4 @@ async def main(server: str) -> None:
 
 
 if __name__ == "__main__":
-    drbd_side.COMMAND_TIMEOUT_S = TIMEOUT_S
     asyncio.run(main(sys.argv[1]))
