@@ -35,6 +35,17 @@ def executors(snapshot: Snapshot, victim: str) -> list[str]:
     return [snapshot.me, *others] if is_able else others
 
 
+def is_requested(snapshot: Snapshot, victim: str, before: float = float("inf")) -> bool:
+    """Return whether an operator's fence request, older than revision `before`, is still open."""
+    return any(
+        stored.record.kind is OperationKind.FENCE
+        and stored.record.target == f"server/{victim}"
+        and stored.record.is_open
+        and stored.mod_revision < before
+        for stored in snapshot.operations.values()
+    )
+
+
 def _failed_attempts(snapshot: Snapshot, victim: str) -> int:
     stored = snapshot.fences.get(victim)
     if stored is None or stored.record.proves_off:
@@ -43,13 +54,7 @@ def _failed_attempts(snapshot: Snapshot, victim: str) -> int:
     if drill is not None and drill.record.is_running and drill.mod_revision > stored.mod_revision:
         return 0  # a drill starts with a fresh count
     boots, covers = set(boots_of(snapshot, victim)), set(stored.record.covers)
-    if not boots and not any(
-        op.record.kind is OperationKind.FENCE
-        and op.record.target == f"server/{victim}"
-        and op.record.is_open
-        and op.mod_revision < stored.mod_revision
-        for op in snapshot.operations.values()
-    ):
+    if not boots and not is_requested(snapshot, victim, before=stored.mod_revision):
         return 0  # a new request starts with a fresh count
     # Both are empty if an operator fences a server that has neither a session nor groups.
     return stored.record.attempt if boots & covers or boots == covers else 0
@@ -130,5 +135,6 @@ def _is_new_proof(snapshot: Snapshot, victim: str, since: int) -> bool:
         return True
     is_confirmed = fence.record.outcome is FenceOutcome.CONFIRMED_BY_PERSON
     is_later = slot.mod_revision < fence.mod_revision
+    # A failed attempt closes the slot, and keeps a proof that arrived meanwhile.
     is_kept = slot.record.closed and not fence.record.power_on_tries
     return fence_is_current(snapshot, victim) and (is_confirmed or is_later or is_kept)

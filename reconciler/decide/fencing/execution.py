@@ -8,6 +8,7 @@ device's report of a power-off is not a proof if any evidence contradicts it.
 from collections.abc import Sequence
 
 from reconciler.decide.actions import Effect, ExecuteFence, Reason, Write
+from reconciler.decide.fencing.attempts import is_requested
 from reconciler.decide.fencing.drills import drilled, is_returning, why_in_use
 from reconciler.decide.fencing.identities import known
 from reconciler.decide.fencing.lost_session import is_back
@@ -19,8 +20,6 @@ from reconciler.decide.records import (
     FenceOutcome,
     FenceReason,
     FenceRecord,
-    OperationKind,
-    OperationPhase,
 )
 from reconciler.decide.servers.cluster_stop import is_cluster_stopped
 from reconciler.decide.servers.membership import (
@@ -112,7 +111,7 @@ def needless(snapshot: Snapshot, intent: FenceIntent) -> str:
     """Explain why this fence is no longer needed; "" if it is needed, or if that is unknown."""
     victim = intent.victim
     if intent.reason == FenceReason.ASKED:
-        asked = _is_asked(snapshot, victim)
+        asked = is_requested(snapshot, victim)
         return "" if asked else f"{NOT_SENT}: the request to fence {victim} has ended"
     if intent.reason == FenceReason.DRILL:
         if not drilled(snapshot, victim):
@@ -135,16 +134,6 @@ def needless(snapshot: Snapshot, intent: FenceIntent) -> str:
     if intent.reason == FenceReason.DESERTED and is_back(snapshot, victim):
         return f"{NOT_SENT}: the agent of {victim} has reconnected to the store"
     return ""
-
-
-def _is_asked(snapshot: Snapshot, victim: str) -> bool:
-    """Return whether an operator's request for this fence is still open."""
-    return any(
-        stored.record.kind is OperationKind.FENCE
-        and stored.record.target == f"server/{victim}"
-        and stored.record.phase in (OperationPhase.PENDING, OperationPhase.RUNNING)
-        for stored in snapshot.operations.values()
-    )
 
 
 def victim_addresses(snapshot: Snapshot, victim: str) -> tuple[str, ...]:
@@ -184,7 +173,7 @@ def _result(
         power_on_due=(confirmed or is_returning(snapshot, intent.victim))
         # An operator who requested the fence wants the server off, and powers it on by hand.
         and intent.reason != FenceReason.ASKED
-        and not _is_asked(snapshot, intent.victim)
+        and not is_requested(snapshot, intent.victim)
         and not _confirmed_meanwhile(snapshot, intent)
         # With others that missed a restore, it could form a majority of the old store.
         and not in_doubt(snapshot, intent.victim)
