@@ -230,8 +230,15 @@ def test_a_confirmation_stored_together_with_an_attempt_survives_its_failure() -
     scene.operation(OperationKind.CONFIRM_FENCE, "server/n3", "02", boot_id=boot("n3"))
     scene.local_probes["02"] = LocalProbe()
     scene.store(scene.decide())
+    assert written(scene.decide(), KEYS.operation("01")).phase is OperationPhase.DONE
     scene.local_fences[scene.fence_slot.record.nonce] = LocalFence(FenceOutcome.FAILED, "")
     assert record(scene.store(scene.decide())).outcome is FenceOutcome.CONFIRMED_BY_PERSON
+
+
+def test_a_new_proof_answers_the_request_before_its_attempt_ends() -> None:
+    scene = requested(Scene())
+    scene.store(scene.decide()).silence("n3").fenced("n3")
+    assert phase(scene.store(scene.decide())) is OperationPhase.DONE
 
 
 def test_a_proof_that_arrives_during_a_failing_attempt_answers_the_request() -> None:
@@ -240,3 +247,9 @@ def test_a_proof_that_arrives_during_a_failing_attempt_answers_the_request() -> 
     scene.local_fences[scene.fence_slot.record.nonce] = LocalFence(FenceOutcome.FAILED, "")
     scene.store(replace(scene.decide(), writes=execution(scene.snapshot(), KEYS)[0]))
     assert phase(scene.store(scene.decide())) is OperationPhase.DONE
+
+
+def test_an_attempt_closed_without_a_result_does_not_revive_the_old_proof() -> None:
+    scene = asked_while_booting()
+    scene.store(scene.decide()).slot("n3", closed=True)
+    assert phase(scene.store(scene.decide())) is OperationPhase.RUNNING
