@@ -85,7 +85,9 @@ def _mount(lab: plan.Plan, node: plan.Node) -> None:
     if not lab.image:
         for folder in filter(os.path.ismount, SEPARATE):
             _mount_copy(folder, ROOT / folder[1:], own / folder[1:].replace("/", "-"))
-    # nspawn looks for cgroups here, wherever this machine has them
+    # nspawn looks for cgroups here, wherever this machine has them. If they are here already,
+    # the kernel refuses a second mount directly on top.
+    kernel.mount("lab", "/sys/fs/cgroup", "tmpfs", flags)
     kernel.mount("cgroup", "/sys/fs/cgroup", "cgroup2", flags)
 
 

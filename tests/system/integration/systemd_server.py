@@ -26,6 +26,7 @@ TARGET = "test.target"
 BOOT = f"""
 set -eu
 cd "$1"
+mount -t tmpfs none /sys/fs/cgroup  # cgroup2 cannot be mounted directly on top of itself
 mount -t cgroup2 none /sys/fs/cgroup
 mount -t tmpfs none /run
 mkdir disk root
