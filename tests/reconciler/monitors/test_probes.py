@@ -316,7 +316,7 @@ async def test_ping(probes: LinuxProbes) -> None:
     for need, healthy in (("any", True), ("all", False)):
         for seconds in PATIENCE_S:
             both = await probes.run("ping", settings("127.0.0.1", silent, need=need), seconds)
-            if "127.0.0.1" not in both.reason:
+            if "127.0.0.1" not in both.reason and "within" not in both.reason:
                 break
         assert (both.healthy, both.reason) == (healthy, f"no answer from {silent}")
     assert (await probes.run("ping", settings(silent), 0.5)).healthy is False
