@@ -117,6 +117,7 @@ def _last_boot(server: str, records: StoredRecords, in_status: str) -> str:
     attributes, life = records.attributes.get(server), records.store_life
     is_kept = attributes is not None and in_status in attributes.kept.values()
     is_unchecked = attributes is not None and attributes.is_unchecked
+    is_unchecked |= any(one.awaits_first_primary for one in records.attributes.values())
     if is_kept or not (is_unchecked or any(map(awaits_surveys, records.groups.values()))):
         return in_status
     last = last_boots(records.identities.get(server), records.server_readiness.get(server))

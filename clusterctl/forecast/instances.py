@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from reconciler.decide.records import GroupStatus, Phase, ResourceStatus
 from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.records.roles import InstanceRole
+from reconciler.decide.roles.first_primary import NOT_FOUND, found_mark
 from reconciler.decide.snapshot import Specs
 from specs.instances import instance_name, is_instance, plain_name
 
@@ -58,10 +59,10 @@ def with_score(
     cloned = specs.cloned.get(plain_name(report.group))
     if cloned is None or not any(one.role for one in report.resources):
         return None
-    name, known = f"master-{cloned.promotable}", known or Attributes()
-    if name in known.in_boot(boot_id):
-        return None
-    return known.model_copy(update={"kept": {**known.kept, name: "1"}})
+    known = known or Attributes()
+    assumed = {f"master-{cloned.promotable}": "1", found_mark(cloned.promotable): NOT_FOUND}
+    new = {name: value for name, value in assumed.items() if name not in known.in_boot(boot_id)}
+    return known.model_copy(update={"kept": {**known.kept, **new}}) if new else None
 
 
 def assumed_attributes(specs: Specs) -> dict[str, str]:

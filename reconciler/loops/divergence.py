@@ -20,6 +20,7 @@ from reconciler.decide.roles.by_hand import (
     successors,
     switchover_mark,
 )
+from reconciler.decide.roles.first_primary import is_first
 from reconciler.decide.roles.unchecked import unchecked, unchecked_mark
 from reconciler.decide.servers.membership import session_proven
 from reconciler.decide.servers.pause import pause_of_group
@@ -55,6 +56,8 @@ class Divergence:
         """Return whether a promotion now would rival a primary. Not so in maintenance mode."""
         if snapshot is None:
             return self.is_possible
+        if is_first(snapshot, self._group) and not instances.primaries(snapshot, self._group):
+            return False  # the owner is silent only because its instance is new
         is_paused = pause_of_group(snapshot, self._group) is not None
         return not is_paused and instances.may_rival_a_primary(snapshot, self._group)
 

@@ -9,7 +9,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 
-from reconciler.decide.local.elsewhere import has_run
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records.roles import InstanceRole, Intent, Stage
 from reconciler.decide.roles.by_hand import is_settled
@@ -21,12 +20,14 @@ from reconciler.decide.roles.instances import (
     why_unpromotable,
 )
 from reconciler.decide.roles.unchecked import is_check_due, unchecked
+from reconciler.decide.servers.first_start import has_run
 from reconciler.decide.servers.membership import session_proven
 from reconciler.decide.servers.other_managers import armed_claim
 from reconciler.decide.servers.pause import pause_of_group, pause_revision
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.divergence import Divergence
 from reconciler.loops.election import ElectionFacts
+from reconciler.loops.first_primary import FirstPrimary
 from reconciler.loops.joining import join
 from reconciler.loops.role_changes import RoleChanges, Step
 from reconciler.loops.state import AgentState
@@ -64,6 +65,7 @@ class Instance:
         self.changes = RoleChanges(state, self.group, lambda: self.role, self._notify)
         self._divergence = Divergence(state, self.group, self.name)
         self.election = ElectionFacts(state, self.group, self.name)
+        self.first = FirstPrimary(state, self.group, self.name)
         self._may_be_promoting = False
         self._news = asyncio.Event()
         self._checked_at = self._joined_at = self._probed_at = float("-inf")
@@ -102,6 +104,8 @@ class Instance:
             had_rival = self._divergence.has_rival(before)
             began = self._state.clock.now()
             role = await self.driver.check_role(permit or self._always(), periodic=is_started)
+            if self.resource.spec.runs != ALL_PRIMARY:
+                await self.first.note(role)
             if role is InstanceRole.REPLICA:
                 self._divergence.set_possible(is_possible=had_rival)
             elif role is InstanceRole.PRIMARY and self.may_have_diverged:
@@ -234,6 +238,14 @@ class Instance:
         self._state.events.emit(
             "instance_promoted", group=self.group, resource=self.name, duration_ms=took
         )
+
+    async def announce(self, permit: Permit) -> None:
+        """Send the notifications of a promotion for a primary that ran before the cluster did.
+
+        A Redis replica that has started without seeing it connects only then.
+        """
+        async with self.step("promote", Intent(promote=(self._state.me,)), permit):
+            pass
 
     async def _definite_role(self, permit: Permit) -> InstanceRole:
         while (role := await self.driver.check_role(permit, periodic=True)) is InstanceRole.UNKNOWN:

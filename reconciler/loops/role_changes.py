@@ -242,8 +242,12 @@ class RoleChanges:
         return bool(self._known().actor)
 
     def is_late(self, epoch: int) -> bool:
-        """Return whether a change went on without this server's instance at this epoch."""
-        return self._known().late.get(self._state.me) == epoch
+        """Return whether this epoch's instance must restart, because it has missed a change."""
+        me, role = self._state.me, self._role()
+        if self._known().late.get(me) != epoch or role is InstanceRole.UNKNOWN:
+            return False
+        snapshot = self._state.snapshot()
+        return snapshot is not None and not changes.may_miss_a_step(snapshot, self._group, me, role)
 
     async def serve(self) -> bool:
         """Answer another server's step, or free the record. Return False if a write has failed."""

@@ -7,11 +7,12 @@ from dataclasses import replace
 from reconciler.decide.ownership.departures import heads_for, in_transit
 from reconciler.decide.records.roles import InstanceRole, Intent
 from reconciler.decide.roles.by_hand import marked, why_passed_over
+from reconciler.decide.roles.first_primary import found_on, why_not_first
 from reconciler.decide.roles.instances import DIVERGED, primaries, why_unpromotable
 from reconciler.decide.roles.unchecked import doubted
 from reconciler.decide.snapshot import Snapshot
 from reconciler.first_of import first_of
-from reconciler.loops.instance import Instance
+from reconciler.loops.instance import ELECTION_MONITOR_S, Instance
 from reconciler.loops.state import AgentState
 from reconciler.patience import report
 from reconciler.ports.driver import (
@@ -94,23 +95,42 @@ class InstanceDriver(_NoMigration):
             if found.state is ResourceState.ACTIVE and found.epoch == permit.epoch:
                 await self._driver.activate(permit)
             else:
-                await self._clear_crash(permit.epoch)
-                instance.set_role(InstanceRole.STOPPED)
-                async with instance.step("start", Intent(start=(self._state.me,)), permit):
-                    await self._driver.activate(permit)
-                    role = await self._driver.check_role(permit, periodic=False)
-                    instance.set_role(role if role.is_running else InstanceRole.FAILED)
+                await self._start(permit)
                 instance.needs_restart = ""
             if not instance.role.is_running:
                 await instance.check()
             self._watch(permit)
 
-    async def _clear_crash(self, epoch: int) -> None:
+    async def _start(self, permit: Permit) -> None:
+        instance, role = self._instance, await self._probe(permit)
+        if role is InstanceRole.PRIMARY and instance.first.is_open:
+            # Nothing starts, and the others must keep seeing the primary meanwhile.
+            await self._driver.activate(permit)
+            return
+        await self._clear_crash(role, permit.epoch)
+        instance.set_role(InstanceRole.STOPPED)
+        async with instance.step("start", Intent(start=(self._state.me,)), permit):
+            await self._driver.activate(permit)
+            role = await self._driver.check_role(permit, periodic=False)
+            instance.set_role(role if role.is_running else InstanceRole.FAILED)
+
+    async def _probe(self, permit: Permit) -> InstanceRole:
+        """Return the role before a start. Before the first promotion, it must be in the store."""
+        instance = self._instance
+        while instance.resource.spec.runs == PRIMARY_REPLICA:
+            role, first = await instance.check(), instance.first
+            is_stored = role is not InstanceRole.UNKNOWN and first.is_stored
+            # A crashed replica reports its role only once it has been recovered.
+            if not first.is_open or is_stored or role is InstanceRole.FAILED:
+                return role
+            permit.check()
+            await self._state.clock.sleep(ELECTION_MONITOR_S)
+        return InstanceRole.UNKNOWN
+
+    async def _clear_crash(self, role: InstanceRole, epoch: int) -> None:
         """Recover an instance that crashed with its server. Raises `ResourceError` if stale."""
         instance = self._instance
-        if instance.resource.spec.runs != PRIMARY_REPLICA:
-            return
-        if (role := await instance.check()) is InstanceRole.FAILED:
+        if role is InstanceRole.FAILED:
             await instance.stop(epoch, restarts=True)  # agents recover a replica in this stop
         if role is not InstanceRole.FAILED_PRIMARY:
             return
@@ -214,6 +234,8 @@ class RoleDriver(_NoMigration):
             return Observation(ResourceState.PARTIAL, DIVERGED)
         if role is InstanceRole.PRIMARY and not self._is_promoted and self._is_marked():
             return Observation(ResourceState.PARTIAL, "it was promoted by hand")
+        if role is InstanceRole.PRIMARY and not self._is_promoted and self._is_found():
+            return Observation(ResourceState.PARTIAL, "the replicas have not been notified of it")
         if role is InstanceRole.PRIMARY:
             return Observation(ResourceState.ACTIVE)
         if self._is_promoted or role is InstanceRole.FAILED_PRIMARY:
@@ -224,6 +246,10 @@ class RoleDriver(_NoMigration):
         snapshot = self._state.snapshot()
         return snapshot is not None and snapshot.me in marked(snapshot, self._group)
 
+    def _is_found(self) -> bool:
+        snapshot = self._state.snapshot()
+        return snapshot is not None and snapshot.me in found_on(snapshot, self._group)
+
     def _is_forced(self, snapshot: Snapshot) -> bool:
         """Return whether an admin chose this server. That holds for its first promotion only."""
         stored = snapshot.ownerships.get(self._group)
@@ -232,9 +258,9 @@ class RoleDriver(_NoMigration):
     def _awaits_checks(self) -> bool:
         if (snapshot := self._state.snapshot()) is None:
             return False
-        return bool(
-            doubted(snapshot, self._group, snapshot.me, is_forced=self._is_forced(snapshot))
-        )
+        group, me, is_forced = self._group, snapshot.me, self._is_forced(snapshot)
+        unseen = doubted(snapshot, group, me, is_forced=is_forced)
+        return bool(unseen or why_not_first(snapshot, group, me, is_forced=is_forced))
 
     async def prepare(self) -> None:
         """Do nothing, because the instance already runs."""
@@ -273,9 +299,11 @@ class RoleDriver(_NoMigration):
                     return "the monitor to report a replica"
                 snapshot = self._state.snapshot() or snapshot  # the monitor may change the score
             is_primary = instance.role is InstanceRole.PRIMARY
+            is_forced = self._is_forced(snapshot)
+            if why := why_not_first(snapshot, self._group, snapshot.me, is_forced=is_forced):
+                return f"another server: {why}"
             if others and (not is_primary or instance.may_have_diverged):
                 return f"the instance on {others[0]} to be demoted"
-            is_forced = self._is_forced(snapshot)
             if not is_primary and (awaited := _awaited(snapshot, self._group, is_forced=is_forced)):
                 return awaited
             if not await instance.save_rivalry(self._state.snapshot() or snapshot):
@@ -293,6 +321,8 @@ class RoleDriver(_NoMigration):
             if instance.role is InstanceRole.REPLICA or (is_primary and self._is_marked()):
                 both = Permit(own.epoch, lambda: permit.is_valid() and own.is_valid())
                 await instance.promote(both)
+            elif is_primary and self._is_found():
+                await instance.announce(permit)
             return "" if instance.role is InstanceRole.PRIMARY else "the instance to start"
 
     async def deactivate(self, epoch: int) -> None:  # noqa: ARG002 - the instance has its own

@@ -4,12 +4,13 @@ import asyncio
 from collections.abc import Callable, Mapping
 
 from reconciler.decide.actions import Want
-from reconciler.decide.local.elsewhere import has_run
 from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles.by_hand import probed_boot
 from reconciler.decide.roles.derived import RoleSpec
+from reconciler.decide.roles.first_primary import needs_probe
 from reconciler.decide.roles.instances import has_one_primary, primaries
 from reconciler.decide.roles.unchecked import unchecked
+from reconciler.decide.servers.first_start import has_run
 from reconciler.decide.servers.pause import pause_revision
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.act import wait_for
@@ -184,11 +185,11 @@ class Roles:
 
 
 def _is_probed(snapshot: Snapshot, instance: Instance) -> bool:
-    """Return whether an instance that is not started is probed: in a pause, and at its end."""
+    """Return whether an instance that is not started is probed, as it is in a pause."""
     group = instance.group
     if not has_one_primary(snapshot, group) or snapshot.me not in snapshot.specs.servers_of(group):
         return False
     is_paused = bool(pause_revision(snapshot, group) or instance.checked_pause)
     is_due = is_paused or probed_boot(snapshot, group, snapshot.me) is not None
-    is_due = is_due or snapshot.me in unchecked(snapshot, group)
+    is_due = is_due or snapshot.me in unchecked(snapshot, group) or needs_probe(snapshot, group)
     return is_due and snapshot.specs.cloned[group].promotable == instance.name

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterable
 
-from reconciler.decide.local.elsewhere import has_run
 from reconciler.decide.local.strays import blocking_stray, standby_reports, suspects
 from reconciler.decide.records.strays import StrayReport
+from reconciler.decide.servers.first_start import has_run
 from reconciler.loops.group_slots import GroupSlots
 from reconciler.loops.state import AgentState
 from reconciler.ports.driver import PermitExpired, ResourceState

@@ -491,6 +491,10 @@ class Ocf(OcfFields):
             if said.exit_code != SUCCESS:
                 raise ResourceError(f"its stop: {explained(said.exit_code, said.output)}")
             role = InstanceRole.STOPPED
+        is_busy_redis = role is InstanceRole.FAILED and self.agent == _ocf_data.REDIS
+        if is_busy_redis and await _ocf_data.is_new_redis(place, await self._settings(place)):
+            text = "a Redis that may be a primary does not answer; check its socket and password"
+            raise ResourceError(text, retry=False)
         if not role.is_running:
             await self._protect_data(place)
         if self.agent == _ocf_data.REDIS:

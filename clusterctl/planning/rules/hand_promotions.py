@@ -8,6 +8,7 @@ from clusterctl.client.failure import Failure
 from clusterctl.planning.rules.rule import Change
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.roles.by_hand import probe_mark, switchover_mark
+from reconciler.decide.roles.first_primary import FOUND, found_mark
 from reconciler.decide.roles.unchecked import unchecked_mark
 from reconciler.decide.servers.released import last_boots
 from specs.instances import PRIMARY_REPLICA
@@ -30,6 +31,13 @@ def refuse_forgetting_promotions(change: Change) -> None:
 
 
 def _refuse_marked(records: StoredRecords, server: str, resource: str, group: str) -> None:
+    attributes = records.attributes.get(server)
+    if attributes is not None and attributes.kept.get(found_mark(resource)) == FOUND:
+        text = (
+            f"refused: only {server} may have the data of {resource}; keep its name and its "
+            f"servers until group {group} has started"
+        )
+        raise Failure(text, ExitCode.REFUSED, f"clusterctl why group/{group}")
     if _has_any(records, server, unchecked_mark(resource), switchover_mark(resource)):
         text = (
             f"refused: {resource} may have been promoted by hand on {server}; keep its "

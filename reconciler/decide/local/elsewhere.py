@@ -6,6 +6,7 @@ run before does not wait for this check: an unresponsive server must not delay a
 
 from dataclasses import dataclass
 
+from reconciler.decide.servers.first_start import has_run
 from reconciler.decide.servers.membership import is_heard_in_boot, session_of
 from reconciler.decide.snapshot import Snapshot, resource_digest
 from specs.resource import Resource
@@ -100,17 +101,3 @@ def is_proven(snapshot: Snapshot, resource: str, spec: object = None) -> bool:
     if spec is not None:
         found = found.model_copy(update={"spec": spec})
     return resource_digest(found) in digests
-
-
-def has_run(snapshot: Snapshot, group: str, resource: str) -> bool:
-    """Return whether the cluster has ever started the resource successfully.
-
-    Coordinators of older versions do not record this information.
-    """
-    owned = snapshot.ownerships.get(group)
-    if owned is None:
-        return False
-    told = snapshot.group_status.get((owned.record.owner or "", group))
-    if owned.record.proven is None or owned.record.proven.get(resource):
-        return True
-    return told is not None and resource in told.proven

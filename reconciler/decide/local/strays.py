@@ -7,10 +7,11 @@ work.
 
 from collections.abc import Iterator
 
-from reconciler.decide.local.elsewhere import has_run, is_proven
+from reconciler.decide.local.elsewhere import is_proven
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records import Session
 from reconciler.decide.records.strays import StrayReport
+from reconciler.decide.servers.first_start import has_run
 from reconciler.decide.servers.membership import (
     is_heard_in_boot,
     proven_off,

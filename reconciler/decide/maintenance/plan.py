@@ -11,6 +11,7 @@ from reconciler.decide.maintenance.progress import Progress
 from reconciler.decide.maintenance.rolling import plan_rolling
 from reconciler.decide.maintenance.way_back import end_of_drains, plan_returns
 from reconciler.decide.records.maintenance import CLUSTER, ProcedureKind
+from reconciler.decide.roles.deleted import forget_deleted
 from reconciler.decide.roles.unchecked import plan_marks
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import date_and_time
@@ -55,6 +56,7 @@ def _steps(snapshot: Snapshot, keys: Keys, barrier: str | None) -> Iterator[list
         yield (plan_shutdown if is_shutdown else plan_rolling)(Progress(snapshot, keys, stored))
     yield from end_of_drains(snapshot, keys)
     yield from plan_returns(snapshot, keys, barrier)
+    yield from ([write] for write in forget_deleted(snapshot, keys))
     yield from ([write] for write in end_of_jobs(snapshot, keys))
 
 

@@ -47,6 +47,7 @@ from reconciler.decide.records import (
 )
 from reconciler.decide.roles.by_hand import marked
 from reconciler.decide.roles.election import forced_start, why_election_is_unsafe
+from reconciler.decide.roles.first_primary import found_on, unprobed
 from reconciler.decide.roles.instances import (
     has_one_primary,
     needed_by,
@@ -71,6 +72,9 @@ from specs.instances import is_instance, plain_name
 def park(case: GroupCase, record: Ownership, cause: Cause, *, wanted: Wanted) -> GroupPlan:
     """Leave the group without an owner, because it was stopped or has failed too often."""
     proof = proof_of_stop(case.snapshot, record) or record.proof
+    if record.owner and has_one_primary(case.snapshot, case.name):
+        # The owner's report ends now, and the next promotion must not count as the first one.
+        record = record.model_copy(update={"proven": proven_resources(case.snapshot, record)})
     new = record.model_copy(
         update={
             "owner": None,
@@ -413,6 +417,8 @@ def _no_server(case: GroupCase, cause: Cause, found: tuple[Candidate, ...]) -> G
             command, is_hint = forced_start(case.name), False
         if marked(case.snapshot, case.name):
             command, is_hint = forced_start(case.name), False
+        if (first := _past_first(case)) is not None:
+            reasons, command, is_hint = (*reasons, first[0]), first[1], False
         if unseen := lasting(case.snapshot, case.name):
             advice, command = _past_unchecked(case, unseen)
             words = unchecked_words(unseen[0])
@@ -437,6 +443,18 @@ def _awaits_mirrors(case: GroupCase) -> bool:
         return False
     resources = snapshot.specs.resources
     return all(awaits_engines(snapshot, resources[one.resource]) for one in lacking.values())
+
+
+def _past_first(case: GroupCase) -> tuple[str, str] | None:
+    """Return (advice, next command) for a first promotion that waits for a certain server."""
+    snapshot, group, force = case.snapshot, case.name, forced_start(case.name)
+    if awaited := unprobed(snapshot, group):
+        advice = f"repair {awaited[0]}, or fence it and give up its data with `{force}`"
+        return advice, f"clusterctl describe server/{awaited[0]}"
+    if (found := found_on(snapshot, group)) and not primaries(snapshot, group):
+        advice = f"start the primary on {' or '.join(found)}, or give up its data with `{force}`"
+        return advice, f"clusterctl logs group/{group}"
+    return None
 
 
 def _past_unchecked(case: GroupCase, unseen: list[str]) -> tuple[str, str]:

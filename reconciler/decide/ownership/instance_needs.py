@@ -11,6 +11,7 @@ from reconciler.decide.records import Candidate, Cause, CauseCode, Ownership, Ph
 from reconciler.decide.roles import instances
 from reconciler.decide.roles.by_hand import owner_waits_for, switched_to
 from reconciler.decide.roles.election import why_election_is_unsafe
+from reconciler.decide.roles.first_primary import found_on
 from reconciler.decide.roles.unchecked import lasting, unchecked_words
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import clock_time
@@ -114,6 +115,8 @@ def unsuitable_owner(case: GroupCase, record: Ownership) -> Cause | GroupPlan | 
         f"the instance of group {name} restarts {instances.restart_reason(snapshot, name, owner)}"
         for name in due
     ]
+    if not record.is_forced and (first := found_on(snapshot, group)) and owner not in first:
+        reasons.append(f"the instance is not the primary that was found on {first[0]}")
     if not reasons:
         return None
     text = f"on {owner}, {reasons[0].removesuffix(' there')}"

@@ -33,6 +33,7 @@ from reconciler.decide.ownership.selection import mismatches
 from reconciler.decide.records import Candidate, Failure, MonitorState
 from reconciler.decide.roles.by_hand import why_passed_over
 from reconciler.decide.roles.election import lost_primary, why_election_is_unsafe
+from reconciler.decide.roles.first_primary import why_not_first
 from reconciler.decide.roles.instances import has_one_primary, ruled_out_by_instances, score
 from reconciler.decide.servers.agent_hold import hold_of
 from reconciler.decide.servers.drain import awaits_update, cordon_of, takes_back
@@ -230,6 +231,7 @@ class _Choice:
             is_forced = server == placing.forced
             obstacle = obstacle or why_passed_over(snapshot, group, server, is_forced=is_forced)
             obstacle = obstacle or ruled_out_by_instances(snapshot, group, server)
+            obstacle = obstacle or why_not_first(snapshot, group, server, is_forced=is_forced)
         if placing.instances and server not in (placing.forced, lost_primary(snapshot, group)):
             obstacle = obstacle or why_election_is_unsafe(snapshot, group)
         obstacle = obstacle or would_lose(snapshot, group, server)

@@ -10,6 +10,8 @@ from reconciler.decide.records.base import Record
 
 PROBED_PRIMARY = "probed-primary-"
 """The prefix of the attributes that name a boot with a primary that the cluster has not started."""
+FOUND_PRIMARY = "found-primary-"
+"""The prefix of the attributes that tell whether a server ran a primary before the cluster did."""
 UNCHECKED = "unchecked-since-pause-"
 """The prefix of the attributes of a server on which a promotion may have gone unnoticed."""
 CRASHED = "crashed"
@@ -94,6 +96,10 @@ class Attributes(Record):
     @property
     def is_unchecked(self) -> bool:
         return any(name.startswith(UNCHECKED) for name in self.kept)
+
+    @property
+    def awaits_first_primary(self) -> bool:
+        return any(name.startswith(FOUND_PRIMARY) for name in self.kept)
 
 
 class AgentAnswer(Record):

@@ -9,6 +9,7 @@ primaries that run side by side get the same number, so that only the operator c
 from reconciler.decide.records.agent_metadata import CRASHED, PROBED_PRIMARY
 from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles import instances
+from reconciler.decide.roles.instances import holder
 from reconciler.decide.roles.unchecked import has_crashed, lasting, unchecked, unchecked_words
 from reconciler.decide.servers.membership import proven_off, session_may_predate
 from reconciler.decide.servers.pause import pause_of_group
@@ -75,18 +76,13 @@ def latest(snapshot: Snapshot, group: str) -> list[str]:
     return sorted(server for server, number in numbers.items() if number == last)
 
 
-def _holder(snapshot: Snapshot, group: str) -> str | None:
-    stored = snapshot.ownerships.get(group)
-    return stored.record.owner if stored and not proof_of_stop(snapshot, stored.record) else None
-
-
 def _owner_is_primary(snapshot: Snapshot, group: str) -> bool:
-    return _holder(snapshot, group) in instances.primaries(snapshot, group)
+    return holder(snapshot, group) in instances.primaries(snapshot, group)
 
 
 def _owner_prevails(snapshot: Snapshot, group: str) -> bool:
     """Return whether the owner reports a primary that has run since before any mark."""
-    is_marked = _holder(snapshot, group) in marked(snapshot, group)
+    is_marked = holder(snapshot, group) in marked(snapshot, group)
     return _owner_is_primary(snapshot, group) and not is_marked
 
 
@@ -98,9 +94,9 @@ def needs_mark(snapshot: Snapshot, group: str, *, is_first_look: bool) -> bool:
     stored, found, me = snapshot.ownerships.get(group), marked(snapshot, group), snapshot.me
     if stored is None or not instances.has_one_primary(snapshot, group):
         return False
-    if is_first_look and me in (*found, _holder(snapshot, group)):
+    if is_first_look and me in (*found, holder(snapshot, group)):
         return False
-    is_news = bool(found) or _holder(snapshot, group) != me
+    is_news = bool(found) or holder(snapshot, group) != me
     return is_news and not instances.has_diverged(snapshot, group, me)
 
 
@@ -113,7 +109,7 @@ def checked_marks(snapshot: Snapshot, group: str, role: InstanceRole) -> dict[st
     found, me, stored = unchecked(snapshot, group), snapshot.me, snapshot.ownerships.get(group)
     if role is InstanceRole.UNKNOWN or pause_of_group(snapshot, group) is not None:
         return {}
-    if role is InstanceRole.PRIMARY and _holder(snapshot, group) == me:
+    if role is InstanceRole.PRIMARY and holder(snapshot, group) == me:
         return dict.fromkeys(found)
     if me not in found or (role is InstanceRole.PRIMARY and me not in _primaries(snapshot, group)):
         return {}
@@ -125,7 +121,7 @@ def checked_marks(snapshot: Snapshot, group: str, role: InstanceRole) -> dict[st
 
 def switched_to(snapshot: Snapshot, group: str) -> str | None:
     """Return the marked server that the group leaves its owner for, if any."""
-    owner = _holder(snapshot, group)
+    owner = holder(snapshot, group)
     found = [server for server in latest(snapshot, group) if server != owner]
     if not found or owner is None or _owner_is_primary(snapshot, group):
         return None
@@ -141,7 +137,7 @@ def _may_be_replaced(snapshot: Snapshot, group: str, owner: str) -> bool:
 
 def owner_waits_for(snapshot: Snapshot, group: str) -> str | None:
     """Return an `unchecked` server, because of which the owner cannot be promoted again."""
-    owner = _holder(snapshot, group)
+    owner = holder(snapshot, group)
     found = unseen_rivals(snapshot, group, owner, is_forced=False) if owner else []
     return found[0] if owner and found and _may_be_replaced(snapshot, group, owner) else None
 
@@ -154,7 +150,7 @@ def why_passed_over(snapshot: Snapshot, group: str, server: str, *, is_forced: b
     last = latest(snapshot, group)
     is_chosen = is_forced or (server in last and server in _primaries(snapshot, group))
     for other in (name for name in marked(snapshot, group) if name != server):
-        if (other in last and not is_chosen) or _may_be_primary(snapshot, group, other):
+        if (other in last and not is_chosen) or may_be_primary(snapshot, group, other):
             return f"{other} was promoted by hand in maintenance mode"
     unseen = unseen_rivals(snapshot, group, server, is_forced=is_forced)
     return unchecked_words(unseen[0]) if unseen else None
@@ -166,7 +162,7 @@ def unseen_rivals(snapshot: Snapshot, group: str, server: str, *, is_forced: boo
     return found if found and server not in _primaries(snapshot, group) else []
 
 
-def _may_be_primary(snapshot: Snapshot, group: str, server: str) -> bool:
+def may_be_primary(snapshot: Snapshot, group: str, server: str) -> bool:
     if is_probed_primary(snapshot, group, server):
         return True
     stored = snapshot.ownerships.get(instance_name(group, server))
@@ -185,9 +181,9 @@ def outlasted(snapshot: Snapshot, group: str) -> list[str]:
     if instances.has_diverged(snapshot, group, me):
         return []
     if me not in found:
-        return sorted(found) if _holder(snapshot, group) == me else []
+        return sorted(found) if holder(snapshot, group) == me else []
     later = (server for server in sorted(found) if server != me and found[server] >= found[me])
-    return [server for server in later if not _may_be_primary(snapshot, group, server)]
+    return [server for server in later if not may_be_primary(snapshot, group, server)]
 
 
 def successors(snapshot: Snapshot, group: str) -> list[str]:

@@ -10,7 +10,13 @@ from dataclasses import dataclass
 from reconciler.decide.keys import Keys
 from reconciler.decide.records.roles import InstanceRole, Intent, RoleChange, Stage
 from reconciler.decide.roles.election import is_overruled
-from reconciler.decide.roles.instances import has_diverged, has_one_primary, is_granted
+from reconciler.decide.roles.instances import (
+    has_diverged,
+    has_one_primary,
+    holder,
+    is_granted,
+    role_of,
+)
 from reconciler.decide.servers.membership import session_may_predate, session_of
 from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.snapshot import Snapshot
@@ -131,10 +137,21 @@ def _running_epochs(snapshot: Snapshot, group: str) -> dict[str, int]:
     return found
 
 
+def may_miss_a_step(snapshot: Snapshot, group: str, server: str, role: str | None) -> bool:
+    """Return whether a late instance keeps running. The one primary has nobody to follow."""
+    is_primary = role == InstanceRole.PRIMARY and has_one_primary(snapshot, group)
+    return is_primary and holder(snapshot, group) in (None, server)
+
+
 def still_late(snapshot: Snapshot, change: RoleChange) -> dict[str, int]:
-    """Return the late instances that have not been restarted since."""
-    epochs = _running_epochs(snapshot, change.group)
-    return {name: epoch for name, epoch in change.late.items() if epochs.get(name) == epoch}
+    """Return the late instances that have yet to be restarted."""
+    group, epochs = change.group, _running_epochs(snapshot, change.group)
+    return {
+        name: epoch
+        for name, epoch in change.late.items()
+        if epochs.get(name) == epoch
+        if not may_miss_a_step(snapshot, group, name, role_of(snapshot, group, name))
+    }
 
 
 def late_after(snapshot: Snapshot, change: RoleChange) -> dict[str, int]:

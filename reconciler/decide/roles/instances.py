@@ -110,6 +110,12 @@ def role_of(snapshot: Snapshot, group: str, server: str) -> str | None:
     return next((one.role for one in status.resources if one.role), None) if status else None
 
 
+def holder(snapshot: Snapshot, group: str) -> str | None:
+    """Return the group's owner, unless it is proven to have stopped."""
+    stored = snapshot.ownerships.get(group)
+    return stored.record.owner if stored and not proof_of_stop(snapshot, stored.record) else None
+
+
 def primaries(snapshot: Snapshot, group: str) -> list[str]:
     """Return the servers that report a primary, except one that has just released the group."""
     stored = snapshot.ownerships.get(group)

@@ -96,6 +96,8 @@ def may_run_unowned(snapshot: Snapshot, server: str) -> bool:
     attributes, specs = snapshot.attributes.get(server), snapshot.specs
     if server in all_surveyors(snapshot) or (attributes and attributes.record.is_unchecked):
         return True
+    if any(one.record.awaits_first_primary for one in snapshot.attributes.values()):
+        return True
     promotable = (group for group, cloned in specs.cloned.items() if cloned.one_primary)
     return bool(snapshot.pauses) and any(server in specs.servers_of(g) for g in promotable)
 

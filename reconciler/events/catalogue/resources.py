@@ -121,7 +121,7 @@ EVENTS: tuple[EventType, ...] = (
         "instance_not_answering",
         "group servers",
         "These servers did not answer during a change of roles. It continues without them, and "
-        "their instances are restarted.",
+        "their instances are restarted, unless one is the group's only primary.",
         "Run `clusterctl describe server/NAME` for each of them.",
     ),
     warning(

@@ -328,6 +328,17 @@ def test_a_change_does_not_hide_a_promotion_by_hand(
     assert told.code == 5
 
 
+@pytest.mark.parametrize("found", ["true", "false"])
+@pytest.mark.parametrize("edit", [("[n1, n2, n3]", "[n1, n2]"), ("{name: pg}", "{name: pg2}")])
+def test_a_change_does_not_hide_the_primary_of_the_first_apply(
+    db: FakeCluster, found: str, edit: tuple[str, str]
+) -> None:
+    file = db.file("db.yaml", f"{SPECS}---\n{CHANGED.replace(*edit)}")
+    db.put(KEYS.attributes("n3"), Attributes(kept={"found-primary-pg": found}))
+    told = db.run("--timeout", "1s", "apply", file, "--prune", "--stop", "--dry-run")
+    assert (told.code == 5 and "only n3 may have the data" in told.err) is (found == "true")
+
+
 @pytest.mark.parametrize("gone", ["resource/pg", "server/n3"])
 @pytest.mark.parametrize("mark", ["unchecked-since-pause", "promoted-in-pause", "probed-primary"])
 def test_a_possible_primary_is_forgotten_only_when_it_is_off(
@@ -451,3 +462,12 @@ def test_apply_demotes_no_primary_for_a_removal_that_it_would_refuse(db: FakeClu
     db.refuses["stop"] = "not now"
     db.run("apply", "-f", db.file("db.yaml", SPECS), "--prune", "--stop", "--yes")
     assert [one.target for one in db.operations()] == ["group/db"]
+
+
+def test_a_server_that_never_joined_can_be_confirmed_for_the_first_promotion(
+    cluster: FakeCluster,
+) -> None:
+    cluster.applied().answers["confirm-fence"] = (True, "n2 is now treated as off")
+    cluster.put(KEYS.attributes("n1"), Attributes(kept={"found-primary-pg": "false"}))
+    assert cluster.run("fence", "confirm", "n2", "--yes-i-mean", "n2").code == 0
+    assert cluster.operations()[0].boot_id == "before-generation-0"

@@ -6,7 +6,6 @@ import pytest
 
 from reconciler.decide.actions import ProbeAddresses, Want
 from reconciler.decide.fencing.drills import why_in_use
-from reconciler.decide.local.elsewhere import has_run
 from reconciler.decide.local.standby_scripts import standby_action
 from reconciler.decide.local.strays import is_superseded
 from reconciler.decide.records import (
@@ -21,6 +20,7 @@ from reconciler.decide.records import (
 from reconciler.decide.records.maintenance import ClusterStop, Pause
 from reconciler.decide.records.readiness import ServerReadiness
 from reconciler.decide.records.surveys import FEATURE, Presence, Survey, Surveys
+from reconciler.decide.servers.first_start import has_run
 from reconciler.decide.servers.membership import any_boot
 from reconciler.decide.snapshot import Stored
 from reconciler.resources.mirror_disk import MirrorDisk

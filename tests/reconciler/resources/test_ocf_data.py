@@ -125,3 +125,9 @@ async def test_a_redis_that_is_started_after_the_first_promotion_is_stopped_with
     with pytest.raises(ResourceError, match=r"would discard the data in \S+; move it aside"):
         await driver.activate(permit())
     assert not (tmp_path / MARKER).exists()
+
+
+async def test_a_new_redis_that_does_not_answer_is_not_started_as_a_replica(tmp_path):
+    with pytest.raises(ResourceError, match="may be a primary"):
+        await redis(tmp_path, monitor=1)[0].activate(permit())
+    assert not (tmp_path / MARKER).exists()

@@ -19,6 +19,7 @@ from tests.simulation.roles.steps import (
     reach,
     reasons,
     roles,
+    runs_already,
     set_score,
     stays,
     succeed,
@@ -30,7 +31,6 @@ from tests.support.simulator.instances import TIMEOUT_S
 from tests.support.simulator.play import until
 from tests.support.simulator.restoring import FIRST, back_up, restore, say_restored
 from tests.support.simulator.scenarios import ask, blocked, expect, isolate, ownership, rejoin
-from tests.support.simulator.world import Running
 
 MOVE = OperationKind.MOVE
 DECEIVED = replace(ROLES, deceives=True)
@@ -296,15 +296,24 @@ async def primary_is_demoted_by_hand(cluster: SimCluster) -> None:
     await reach(cluster, "PRR", "n1", within_s=6.0)
 
 
-def _runs_already(cluster: SimCluster, server: str) -> None:
-    running = Running(f"a@{server}", 0, 0, is_primary=True)
-    cluster.world.hosts[server].active[f"pg@{server}"] = running
+async def primary_misses_a_notification(cluster: SimCluster) -> None:
+    """A slow monitor holds up its answer. It keeps running, and is told of the next change."""
+    start, database = await begin(cluster), cluster.world.database
+    database.slow_monitor_s["n1"] = 20.0
+    await asyncio.sleep(3.0)
+    database.slow_monitor_s.clear()
+    kill(cluster, "n3")
+    await until(cluster, lambda: bool(lines_since(cluster, start, "not_answering")), "n1 is late")
+    await stays(cluster, lambda: roles(cluster)[0], "the role of n1", 30.0)
+    database.actions.clear()
+    kill(cluster, "n2")
+    await until_action(cluster, "n1", "post-start")
 
 
 async def running_primary_is_adopted(cluster: SimCluster) -> None:
     """It stays primary while the first grant waits for a slow instance."""
     power_on(cluster)
-    _runs_already(cluster, "n3")
+    runs_already(cluster, "n3")
     cluster.world.hosts["n1"].hung_drivers = True
     await asyncio.sleep(7.0)
     cluster.world.hosts["n1"].hung_drivers = False
@@ -315,8 +324,8 @@ async def running_primary_is_adopted(cluster: SimCluster) -> None:
 async def two_primaries_are_found(cluster: SimCluster) -> None:
     """Neither is the cluster's, so a person chooses."""
     power_on(cluster)
-    _runs_already(cluster, "n2")
-    _runs_already(cluster, "n3")
+    runs_already(cluster, "n2")
+    runs_already(cluster, "n3")
     await until_told(cluster, "is already a primary", within_s=20.0)
     expect((roles(cluster), cluster.owner("a")) == ("RPP", None), roles(cluster))
     cluster.world.set_primary("n2", "pg@n2", is_primary=False, by_hand=True)
@@ -487,6 +496,7 @@ STORIES = (
     (demote_hangs, ROLES),
     (primary_can_be_neither_demoted_nor_stopped, ROLES),
     (notification_hangs, ROLES),
+    (primary_misses_a_notification, ROLES),
     (agent_of_a_replica_hangs_in_a_change, ROLES),
     (agent_refuses_a_promotion, ROLES),
     (replica_is_promoted_by_hand, ROLES),

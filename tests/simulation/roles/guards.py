@@ -14,7 +14,7 @@ from reconciler.loops import group_slots, instance, role_drivers
 from reconciler.loops.roles import Roles
 from reconciler.loops.start_order import levels
 from reconciler.ports.driver import Observation, ResourceState
-from tests.simulation.roles import by_hand, elections, failures, operations
+from tests.simulation.roles import by_hand, elections, failures, first_primary, operations
 from tests.simulation.roles.steps import CLONES, ROLES
 from tests.support.simulator.pulse import SimPeers
 
@@ -102,6 +102,16 @@ def no_wait_for_starting_replicas(patch: Patch) -> None:
 def no_adoption_of_a_primary(patch: Patch) -> None:
     """A primary that ran before the cluster managed it is kept."""
     patch.setattr(instance, "_is_usurped", lambda *_: True)
+
+
+def no_mark_of_a_found_primary(patch: Patch) -> None:
+    """No other server is promoted first, even if that primary has stopped since."""
+    patch.setattr("reconciler.loops.first_primary.is_finding", lambda *_: False)
+
+
+def no_wait_for_the_first_probes(patch: Patch) -> None:
+    """The first promotion waits until each server has checked for a primary."""
+    patch.setattr("reconciler.decide.roles.first_primary.unprobed", lambda *_, **__: [])
 
 
 def no_compare_of_scores(patch: Patch) -> None:
@@ -249,6 +259,8 @@ GUARDS = (
     (no_last_look_at_the_checks, by_hand.agent_hangs_right_before_the_pause_ends, ROLES),
     (no_wait_for_starting_replicas, failures.all_lose_power_and_the_primary_stays_off, ROLES),
     (no_adoption_of_a_primary, failures.running_primary_is_adopted, ROLES),
+    (no_mark_of_a_found_primary, first_primary.found_primary_crashes_and_returns, ROLES),
+    (no_wait_for_the_first_probes, first_primary.monitor_of_the_found_primary_times_out, ROLES),
     (no_compare_of_scores, failures.score_falls_while_the_grant_travels, ROLES),
     (no_last_look_at_the_score, failures.score_falls_before_the_promotion, ROLES),
     (no_exclusion_by_score, operations.move_to_a_server_without_a_score, ROLES),

@@ -68,6 +68,11 @@ def kill(cluster: SimCluster, server: str) -> None:
     cluster.world.stop_resource(server, instance_name(NAME, server), "itself")
 
 
+def runs_already(cluster: SimCluster, server: str) -> None:
+    running = Running(f"a@{server}", 0, 0, is_primary=True)
+    cluster.world.hosts[server].active[f"pg@{server}"] = running
+
+
 def promote_by_hand(cluster: SimCluster, server: str) -> None:
     cluster.world.set_primary(server, instance_name(NAME, server), is_primary=True, by_hand=True)
 

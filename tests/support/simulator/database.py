@@ -19,7 +19,7 @@ class Database:
     completes it so long after its beginning. `action_s`: the duration of an action, if it is slow.
     `deposes`: while it is a primary, this server's monitor gives the other one a negative score.
     `declines`: on these servers a promotion reports a success and does nothing, as `galera` can.
-    `unanswered`: on these servers the monitor times out.
+    `unanswered`: on these servers the monitor times out. `slow_monitor_s`: it takes this long.
     `crashed`: on these servers the monitor reports a stopped instance as a failed primary.
     `patient`: on these servers a promotion neither ends nor times out.
     `actions` records (server, action, notice) at the beginning of each.
@@ -33,6 +33,7 @@ class Database:
     deposes: dict[str, str] = field(default_factory=dict)
     declines: set[str] = field(default_factory=set)
     unanswered: set[str] = field(default_factory=set)
+    slow_monitor_s: dict[str, float] = field(default_factory=dict)
     crashed: set[str] = field(default_factory=set)
     notifies: bool = True
     monitor_s: float = 2.0

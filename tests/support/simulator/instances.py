@@ -127,6 +127,8 @@ class SimInstance(SimProgram):
     async def deactivate(self, epoch: int) -> None:
         if self._host.memory.get("instance", 0) > epoch:
             return
+        if "instance" not in self._host.memory and self._server in self._database.unanswered:
+            return  # without a record of a start, only what the monitor finds is stopped
         if (action := self._host.memory.get("action")) is not None:
             action.is_over = True
         if self._running is not None:
@@ -138,7 +140,8 @@ class SimInstance(SimProgram):
         return RoleTiming(self._database.monitor_s, TIMEOUT_S if self._database.notifies else 0.0)
 
     async def check_role(self, permit: Permit, *, periodic: bool) -> InstanceRole:
-        await self._clock.sleep(0.005 + self._world.rng.random() * 0.02)
+        least_s = self._database.slow_monitor_s.get(self._server, 0.005)
+        await self._clock.sleep(least_s + self._world.rng.random() * 0.02)
         if self._running is not None and not self._running.still:
             await self._agent.publish_score(self._server, self._lifetime)
         if self._running and self._running.is_primary and self._server in self._database.deposes:

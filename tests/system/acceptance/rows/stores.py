@@ -59,6 +59,7 @@ REDIS = Row(
             'replicaof no-such-master 6379' 'repl-diskless-sync-delay 0' >>/etc/redis/redis.conf
     """,
     # A primary already runs, and not on the preferred server. An empty one would erase its data.
+    # It is slow to answer the first monitor actions, so the empty ones start without it.
     before=(
         "n2",
         f"""
@@ -67,6 +68,7 @@ REDIS = Row(
         until {_REDIS_CLIENT} replicaof no one; do sleep 0.2; done
         {_REDIS_CLIENT} sadd servers @SERVERS@
         {_REDIS_CLIENT} sadd ledger $(seq {EXISTING[0]} {EXISTING[-1]})
+        {_REDIS_CLIENT} client pause 40000
         """,
     ),
     upgrade=reconfigure("redis-server"),

@@ -1,0 +1,45 @@
+"""Forgets a deleted resource with instances, so that it is new if it is created again.
+
+Otherwise a primary that was set up in between would be demoted as one promoted by hand.
+"""
+
+from collections.abc import Iterator
+
+from reconciler.decide.actions import Write
+from reconciler.decide.keys import Keys
+from reconciler.decide.records.agent_metadata import FOUND_PRIMARY
+from reconciler.decide.roles.first_primary import NOT_FOUND
+from reconciler.decide.servers.membership import unreadable
+from reconciler.decide.snapshot import Snapshot
+from specs.instances import is_instance, plain_name
+
+
+def forget_deleted(snapshot: Snapshot, keys: Keys) -> Iterator[Write]:
+    writes = (*_forget_starts(snapshot, keys), *_forget_probes(snapshot, keys))
+    return (write for write in writes if unreadable(snapshot, write.key) is None)
+
+
+def _forget_starts(snapshot: Snapshot, keys: Keys) -> Iterator[Write]:
+    for group in sorted({plain_name(name) for name in snapshot.ownerships if is_instance(name)}):
+        stored = snapshot.ownerships.get(group)
+        if stored is None or (record := stored.record).owner or record.left_on:
+            continue
+        known = record.proven or {}
+        kept = {name: known[name] for name in known if name in snapshot.specs.resources}
+        if kept != known:
+            new = record.model_copy(update={"proven": kept})
+            yield Write(keys.group(group), new, stored.mod_revision)
+
+
+def _forget_probes(snapshot: Snapshot, keys: Keys) -> Iterator[Write]:
+    """Keep the mark of a primary that was found, because its server still has the only data."""
+    for server, stored in sorted(snapshot.attributes.items()):
+        kept = {
+            name: value
+            for name, value in stored.record.kept.items()
+            if not (name.startswith(FOUND_PRIMARY) and value == NOT_FOUND)
+            or name.removeprefix(FOUND_PRIMARY) in snapshot.specs.resources
+        }
+        if kept != stored.record.kept:
+            new = stored.record.model_copy(update={"kept": kept})
+            yield Write(keys.attributes(server), new, stored.mod_revision)

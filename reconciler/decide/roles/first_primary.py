@@ -1,0 +1,102 @@
+"""Keeps the first promotion on the server whose primary ran before the cluster managed it.
+
+The other servers may be empty, and their replicas get a score all the same. Until the cluster has
+run the primary, each server therefore stores whether its monitor has found one. Unlike a status
+report, that mark outlasts a restart of the instance or of its server.
+"""
+
+from reconciler.decide.records.agent_metadata import FOUND_PRIMARY
+from reconciler.decide.records.roles import InstanceRole
+from reconciler.decide.roles import instances
+from reconciler.decide.roles.by_hand import may_be_primary
+from reconciler.decide.servers.drain import cordon_of
+from reconciler.decide.servers.first_start import has_run
+from reconciler.decide.servers.membership import Standing, standing
+from reconciler.decide.snapshot import Snapshot
+
+FOUND, NOT_FOUND = "true", "false"
+
+
+def found_mark(resource: str) -> str:
+    return f"{FOUND_PRIMARY}{resource}"
+
+
+def is_first(snapshot: Snapshot, group: str) -> bool:
+    """Return whether the group has one primary, which the cluster has never run."""
+    if not instances.has_one_primary(snapshot, group):
+        return False
+    return not has_run(snapshot, group, snapshot.specs.cloned[group].promotable)
+
+
+def _marks(snapshot: Snapshot, group: str) -> dict[str, str]:
+    name = found_mark(snapshot.specs.cloned[group].promotable)
+    found = {s: instances.attributes_of(snapshot, s).get(name) for s in snapshot.specs.servers}
+    return {server: value for server, value in sorted(found.items()) if value}
+
+
+def found_on(snapshot: Snapshot, group: str) -> list[str]:
+    """Return the servers that have found a primary, whether it still runs or not."""
+    marks = _marks(snapshot, group) if is_first(snapshot, group) else {}
+    return [server for server, value in marks.items() if value == FOUND]
+
+
+def is_finding(snapshot: Snapshot, group: str, role: InstanceRole) -> bool:
+    """Return whether this result of the local monitor shows a primary that is not the cluster's."""
+    if not role.is_primary or not is_first(snapshot, group):
+        return False
+    is_owner = instances.holder(snapshot, group) == snapshot.me
+    return not is_owner or snapshot.me not in _marks(snapshot, group)
+
+
+def due_marks(snapshot: Snapshot, group: str, *, has_found: bool) -> dict[str, str | None]:
+    """Return the marks to store after a monitor action on this server. None removes one."""
+    if not instances.has_one_primary(snapshot, group):
+        return {}
+    marks, value = _marks(snapshot, group), FOUND if has_found else NOT_FOUND
+    if not is_first(snapshot, group):
+        return dict.fromkeys(marks)
+    return {} if marks.get(snapshot.me) in (FOUND, value) else {snapshot.me: value}
+
+
+def needs_probe(snapshot: Snapshot, group: str) -> bool:
+    """Return whether this server must run the monitor although it gets no instance."""
+    is_drained = cordon_of(snapshot, snapshot.me) is not None
+    is_wanted = is_drained and instances.why_group_is_stopped(snapshot, group) is None
+    return is_wanted and is_first(snapshot, group)
+
+
+def unprobed(snapshot: Snapshot, group: str, *, is_forced: bool = False) -> list[str]:
+    """Return the servers that may have a primary of which nobody knows.
+
+    A fence ends that primary, but only an admin can give up its data.
+    """
+    if not is_first(snapshot, group):
+        return []
+    marks = _marks(snapshot, group)
+    return [
+        server
+        for server in snapshot.specs.servers_of(group)
+        if not (is_forced and standing(snapshot, server) is Standing.FENCED)
+        if server not in marks or _is_about_to_probe(snapshot, group, server)
+    ]
+
+
+def _is_about_to_probe(snapshot: Snapshot, group: str, server: str) -> bool:
+    """Return whether the mark may be from an earlier start, since when a primary may run."""
+    is_reported = instances.role_of(snapshot, group, server) not in (None, InstanceRole.UNKNOWN)
+    return not is_reported and instances.is_starting(snapshot, group, server)
+
+
+def why_not_first(snapshot: Snapshot, group: str, server: str, *, is_forced: bool) -> str | None:
+    """Explain why the first primary must not be on this server; None if it may.
+
+    An admin can give up the data of a primary that was found, but only once it has stopped.
+    """
+    if not is_first(snapshot, group):
+        return None
+    is_primary = server in instances.primaries(snapshot, group)
+    for other in (name for name in found_on(snapshot, group) if name != server):
+        if not (is_primary or is_forced) or may_be_primary(snapshot, group, other):
+            return f"{other} was the primary before the cluster managed it"
+    awaited = (name for name in unprobed(snapshot, group, is_forced=is_forced) if name != server)
+    return next((f"{name} has not checked whether it runs a primary" for name in awaited), None)

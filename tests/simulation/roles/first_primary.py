@@ -1,0 +1,225 @@
+"""Stories of a primary that runs before the first `apply`. Only its server has the data."""
+
+import asyncio
+
+from reconciler.decide.records import Cordon, OperationKind
+from reconciler.decide.records.agent_metadata import Attributes
+from reconciler.decide.servers.membership import any_boot
+from tests.simulation.roles.steps import (
+    ROLES,
+    actions,
+    begin,
+    kill,
+    lines_since,
+    power_on,
+    reach,
+    roles,
+    runs_already,
+    stays,
+    succeed,
+    until_action,
+    until_told,
+)
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.database import NAME
+from tests.support.simulator.faults import change
+from tests.support.simulator.play import until
+from tests.support.simulator.scenarios import ask, blocked, expect
+
+PAST_THE_BARRIER_S = 130.0
+
+
+def _changes(cluster: SimCluster) -> list[str]:
+    return [one for one in actions(cluster) if not one.startswith("start")]
+
+
+async def _is_left_alone(cluster: SimCluster, for_s: float) -> None:
+    await stays(cluster, lambda: _changes(cluster), "the list of role changes", for_s)
+
+
+async def _is_kept(cluster: SimCluster) -> None:
+    await reach(cluster, "RRP", "n3", within_s=330.0)
+    await _is_left_alone(cluster, 10.0)
+    expect(not _changes(cluster), f"the primary is not disturbed: {actions(cluster)}")
+
+
+async def _is_found_and_lost(cluster: SimCluster) -> None:
+    """Let the primary crash for good while the first grant waits for n1."""
+    power_on(cluster)
+    runs_already(cluster, "n3")
+    cluster.world.database.notifies = False
+    cluster.world.hosts["n1"].hung_drivers = True
+    await until_action(cluster, "n1", "start")
+    await asyncio.sleep(3.0)
+    cluster.world.cannot_start.add("pg@n3")
+    kill(cluster, "n3")
+    await asyncio.sleep(3.0)
+    cluster.world.hosts["n1"].hung_drivers = False
+    await stays(cluster, lambda: "P" in roles(cluster), "a primary", PAST_THE_BARRIER_S)
+    await until(cluster, lambda: blocked(cluster), "the group is blocked")
+    await until_told(cluster, "n3 was the primary before")
+
+
+async def found_primary_misses_a_roll_call(cluster: SimCluster) -> None:
+    power_on(cluster)
+    runs_already(cluster, "n3")
+    cluster.world.database.slow_monitor_s["n3"] = 12.0
+    await until(cluster, lambda: bool(lines_since(cluster, 0, "not_answering")), "n3 is late")
+    cluster.world.database.slow_monitor_s.clear()
+    await _is_kept(cluster)
+
+
+async def monitor_of_the_found_primary_times_out(cluster: SimCluster) -> None:
+    power_on(cluster)
+    runs_already(cluster, "n3")
+    cluster.world.database.unanswered.add("n3")
+    await _is_left_alone(cluster, PAST_THE_BARRIER_S)
+    cluster.world.database.unanswered.clear()
+    await _is_kept(cluster)
+
+
+async def agent_of_the_found_primary_is_late(cluster: SimCluster) -> None:
+    """The replicas have started without a primary, so they must be told of it."""
+    power_on(cluster)
+    runs_already(cluster, "n3")
+    while not cluster.world.hosts["n3"].incarnations.get("agent"):  # noqa: ASYNC110 - virtual time
+        await asyncio.sleep(0.001)
+    cluster.hang_agent("n3")
+    await _is_left_alone(cluster, PAST_THE_BARRIER_S)
+    await until_told(cluster, "n3 has not checked")
+    cluster.unhang_agent("n3")
+    await _is_kept(cluster)
+    for replica in ("n1", "n2"):
+        expect("post-promote" in actions(cluster, replica), f"{replica} is told of the primary")
+
+
+async def found_primary_crashes_and_returns(cluster: SimCluster) -> None:
+    await _is_found_and_lost(cluster)
+    cluster.world.cannot_start.clear()
+    await reach(cluster, "RRP", "n3", within_s=330.0)
+    await asyncio.sleep(5.0)
+    await succeed(cluster, OperationKind.MOVE, to="n1")
+    for server in cluster.names:
+        stored = cluster.world.state.get(cluster.keys.attributes(server))
+        kept = Attributes.from_bytes(stored.value).kept
+        expect(not kept, f"no mark is left on {server}: {kept}")
+
+
+async def admin_gives_up_the_found_primary(cluster: SimCluster) -> None:
+    await _is_found_and_lost(cluster)
+    cluster.operate(OperationKind.START, "group/a", "n2", accepts_data_loss=True)
+    await reach(cluster, "RP-", "n2")
+
+
+async def _boot_with_n3_drained(cluster: SimCluster) -> None:
+    for server in ("n1", "n2"):
+        cluster.set_power(server, True)
+    await asyncio.sleep(5.0)
+    cluster.store(cluster.keys.cordon("n3"), Cordon(server="n3").to_bytes())
+    power_on(cluster)
+
+
+async def found_primary_is_on_a_drained_server(cluster: SimCluster) -> None:
+    await _boot_with_n3_drained(cluster)
+    runs_already(cluster, "n3")
+    await _is_left_alone(cluster, PAST_THE_BARRIER_S)
+    cluster.operate(OperationKind.START, "group/a", "n2", accepts_data_loss=True)
+    await _is_left_alone(cluster, 20.0)
+    await succeed(cluster, OperationKind.UNDRAIN, "server/n3")
+    await _is_kept(cluster)
+
+
+async def drained_server_does_not_block_the_first_promotion(cluster: SimCluster) -> None:
+    await _boot_with_n3_drained(cluster)
+    await reach(cluster, "PR-", "n1")
+
+
+async def first_promotion_waits_for_a_fence(cluster: SimCluster) -> None:
+    for server in ("n1", "n2"):
+        cluster.set_power(server, True)
+    await _is_left_alone(cluster, PAST_THE_BARRIER_S)
+    await until_told(cluster, "n3 has not checked")
+    await ask(cluster, OperationKind.CONFIRM_FENCE, "server/n3", boot_id=any_boot(0))
+    await _is_left_alone(cluster, 10.0)
+    cluster.operate(OperationKind.START, "group/a", "n1", accepts_data_loss=True)
+    await reach(cluster, "PR-", "n1")
+
+
+async def empty_primary_answers_first(cluster: SimCluster) -> None:
+    """A Redis that was just installed runs as a primary, too."""
+    power_on(cluster)
+    runs_already(cluster, "n1")
+    runs_already(cluster, "n3")
+    cluster.world.database.unanswered.add("n3")
+    await stays(cluster, lambda: cluster.owner("a"), "the owner", PAST_THE_BARRIER_S)
+    kill(cluster, "n1")
+    cluster.world.database.unanswered.clear()
+    await reach(cluster, "RRP", "n3", within_s=330.0)
+
+
+async def first_run_is_remembered_after_a_stop(cluster: SimCluster) -> None:
+    await begin(cluster)
+    await succeed(cluster, OperationKind.DRAIN, "server/n3")
+    await asyncio.sleep(5.0)
+    cluster.world.hosts["n3"].bmc = "dead"
+    cluster.set_power("n3", False)
+    await asyncio.sleep(30.0)
+    await succeed(cluster, OperationKind.STOP)
+    await succeed(cluster, OperationKind.START)
+    await reach(cluster, "PR-", "n1")
+
+
+async def _delete_database(cluster: SimCluster) -> dict:
+    """Return the resources as they were."""
+    await begin(cluster)
+    await succeed(cluster, OperationKind.MOVE, to="n2")
+    await succeed(cluster, OperationKind.STOP)
+    old = cluster.specs.resources
+    change(cluster, resources={name: one for name, one in old.items() if name != NAME})
+    await asyncio.sleep(10.0)
+    cluster.world.database.actions.clear()
+    return old
+
+
+async def primary_is_found_after_a_deletion(cluster: SimCluster) -> None:
+    resources = await _delete_database(cluster)
+    runs_already(cluster, "n3")
+    change(cluster, resources=resources)
+    await asyncio.sleep(5.0)
+    cluster.operate(OperationKind.START, "group/a")
+    await _is_kept(cluster)
+    expect("post-promote" in actions(cluster, "n1"), "the replicas are told of the primary")
+
+
+async def _is_added_to_a_group_on(cluster: SimCluster, owner: str) -> None:
+    resources = await _delete_database(cluster)
+    await succeed(cluster, OperationKind.START, to=owner)
+    runs_already(cluster, "n3")
+    change(cluster, resources=resources)
+    await _is_kept(cluster)
+    expect("post-promote" in actions(cluster, "n1"), "the replicas are told of the primary")
+
+
+async def running_group_moves_to_the_found_primary(cluster: SimCluster) -> None:
+    await _is_added_to_a_group_on(cluster, "n1")
+
+
+async def primary_is_found_on_the_owner(cluster: SimCluster) -> None:
+    await _is_added_to_a_group_on(cluster, "n3")
+
+
+STORIES = (
+    (empty_primary_answers_first, ROLES),
+    (first_run_is_remembered_after_a_stop, ROLES),
+    (primary_is_found_after_a_deletion, ROLES),
+    (running_group_moves_to_the_found_primary, ROLES),
+    (primary_is_found_on_the_owner, ROLES),
+    (found_primary_is_on_a_drained_server, ROLES),
+    (drained_server_does_not_block_the_first_promotion, ROLES),
+    (first_promotion_waits_for_a_fence, ROLES),
+    (found_primary_misses_a_roll_call, ROLES),
+    (monitor_of_the_found_primary_times_out, ROLES),
+    (agent_of_the_found_primary_is_late, ROLES),
+    (found_primary_crashes_and_returns, ROLES),
+    (admin_gives_up_the_found_primary, ROLES),
+)
