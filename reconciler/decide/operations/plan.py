@@ -44,6 +44,7 @@ from reconciler.decide.records import (
 from reconciler.decide.records.maintenance import CLUSTER
 from reconciler.decide.roles.derived import RoleSpec
 from reconciler.decide.roles.election import forced_start, why_election_is_unsafe
+from reconciler.decide.roles.first_primary import is_first
 from reconciler.decide.roles.instances import is_granted, needed_by, why_group_is_stopped
 from reconciler.decide.servers.agent_hold import hold_step
 from reconciler.decide.servers.drain import drain_result, in_procedure, plan_cordon, plan_undrain
@@ -297,6 +298,9 @@ def _needless_result(
         text = f"group {name} is not running, so it cannot be moved"
         return False, Advice(text, f"clusterctl start group/{name}")
     if operation.kind is OperationKind.START and runs(snapshot, name) and not stopping:
+        if operation.forced and is_first(snapshot, name):
+            text = f"group {name} is owned by {owner}; stop it before you force its start"
+            return False, Advice(text, f"clusterctl stop group/{name}")
         return True, f"group {name} is already owned by {owner}"
     if operation.kind is OperationKind.MOVE and operation.to == owner:
         return True, f"group {name} is already on {owner}"

@@ -47,7 +47,7 @@ from reconciler.decide.records import (
 )
 from reconciler.decide.roles.by_hand import marked
 from reconciler.decide.roles.election import forced_start, why_election_is_unsafe
-from reconciler.decide.roles.first_primary import found_on, unprobed
+from reconciler.decide.roles.first_primary import advice_for_first
 from reconciler.decide.roles.instances import (
     has_one_primary,
     needed_by,
@@ -235,6 +235,7 @@ def grant(
         cause = replace(
             cause, text=f"{cause.text}; starting without {without}, which is not online"
         )
+    is_forced = operation is not None and operation.forced == chosen.server
     withheld = withheld_for(snapshot, record, chosen.server)
     new = Ownership(
         group=case.name,
@@ -257,7 +258,7 @@ def grant(
         partial=choice.partial,
         withheld=withheld,
         started_after=partner_epochs(snapshot, case.name),
-        is_forced=(operation is not None and operation.forced == chosen.server) or None,
+        is_forced=(is_forced and has_one_primary(snapshot, case.name)) or None,
     )
     reason = Reason.of(
         "group_granted",
@@ -417,7 +418,7 @@ def _no_server(case: GroupCase, cause: Cause, found: tuple[Candidate, ...]) -> G
             command, is_hint = forced_start(case.name), False
         if marked(case.snapshot, case.name):
             command, is_hint = forced_start(case.name), False
-        if (first := _past_first(case)) is not None:
+        if (first := advice_for_first(case.snapshot, case.name)) is not None:
             reasons, command, is_hint = (*reasons, first[0]), first[1], False
         if unseen := lasting(case.snapshot, case.name):
             advice, command = _past_unchecked(case, unseen)
@@ -443,18 +444,6 @@ def _awaits_mirrors(case: GroupCase) -> bool:
         return False
     resources = snapshot.specs.resources
     return all(awaits_engines(snapshot, resources[one.resource]) for one in lacking.values())
-
-
-def _past_first(case: GroupCase) -> tuple[str, str] | None:
-    """Return (advice, next command) for a first promotion that waits for a certain server."""
-    snapshot, group, force = case.snapshot, case.name, forced_start(case.name)
-    if awaited := unprobed(snapshot, group):
-        advice = f"repair {awaited[0]}, or fence it and give up its data with `{force}`"
-        return advice, f"clusterctl describe server/{awaited[0]}"
-    if (found := found_on(snapshot, group)) and not primaries(snapshot, group):
-        advice = f"start the primary on {' or '.join(found)}, or give up its data with `{force}`"
-        return advice, f"clusterctl logs group/{group}"
-    return None
 
 
 def _past_unchecked(case: GroupCase, unseen: list[str]) -> tuple[str, str]:

@@ -9,6 +9,7 @@ from reconciler.decide.records.agent_metadata import FOUND_PRIMARY
 from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles import instances
 from reconciler.decide.roles.by_hand import may_be_primary
+from reconciler.decide.roles.election import forced_start
 from reconciler.decide.servers.drain import cordon_of
 from reconciler.decide.servers.first_start import has_run
 from reconciler.decide.servers.membership import Standing, standing
@@ -100,3 +101,19 @@ def why_not_first(snapshot: Snapshot, group: str, server: str, *, is_forced: boo
             return f"{other} was the primary before the cluster managed it"
     awaited = (name for name in unprobed(snapshot, group, is_forced=is_forced) if name != server)
     return next((f"{name} has not checked whether it runs a primary" for name in awaited), None)
+
+
+def advice_for_first(snapshot: Snapshot, group: str) -> tuple[str, str] | None:
+    """Return (advice, next command) if the first promotion waits for a certain server."""
+    force, found = forced_start(group), found_on(snapshot, group)
+    if awaited := unprobed(snapshot, group, is_forced=True):
+        advice = f"repair {awaited[0]}, or fence it and give up its data with `{force}`"
+        return advice, f"clusterctl describe server/{awaited[0]}"
+    if fenced := unprobed(snapshot, group):
+        return f"start the agent on {fenced[0]}, or give up the writes that may be there", force
+    if drained := [server for server in found if cordon_of(snapshot, server)]:
+        return f"{drained[0]} is drained", f"clusterctl undrain {drained[0]}"
+    if found and not instances.primaries(snapshot, group):
+        advice = f"start the primary on {' or '.join(found)}, or give up its data with `{force}`"
+        return advice, f"clusterctl logs group/{group}"
+    return None

@@ -96,10 +96,11 @@ def may_run_unowned(snapshot: Snapshot, server: str) -> bool:
     attributes, specs = snapshot.attributes.get(server), snapshot.specs
     if server in all_surveyors(snapshot) or (attributes and attributes.record.is_unchecked):
         return True
-    if any(one.record.awaits_first_primary for one in snapshot.attributes.values()):
-        return True
     promotable = (group for group, cloned in specs.cloned.items() if cloned.one_primary)
-    return bool(snapshot.pauses) and any(server in specs.servers_of(g) for g in promotable)
+    is_first = any(one.record.awaits_first_primary for one in snapshot.attributes.values())
+    return (is_first or bool(snapshot.pauses)) and any(
+        server in specs.servers_of(g) for g in promotable
+    )
 
 
 def managed_boots(snapshot: Snapshot, server: str) -> tuple[str, ...]:

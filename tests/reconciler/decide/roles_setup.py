@@ -29,7 +29,8 @@ def replicas(*scores: str | None, me: str = "n1") -> Scene:
     scene = Scene(me).resource("pg", runs="primary-replica")
     for server, score in zip(SERVERS, scores or ("10",) * 3, strict=True):
         report(scene.own(server, instance_name("web", server)), server)
-        attributes(scene, server, {} if score is None else {"master-pg": score})
+        scored = {} if score is None else {"master-pg": score}
+        attributes(scene, server, {"found-primary-pg": "false", **scored})
     return scene
 
 

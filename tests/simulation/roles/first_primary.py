@@ -193,7 +193,8 @@ async def primary_is_found_after_a_deletion(cluster: SimCluster) -> None:
 
 async def _is_added_to_a_group_on(cluster: SimCluster, owner: str) -> None:
     resources = await _delete_database(cluster)
-    await succeed(cluster, OperationKind.START, to=owner)
+    # That consent is older than the database, so it does not apply to it.
+    await ask(cluster, OperationKind.START, "group/a", owner, accepts_data_loss=True)
     runs_already(cluster, "n3")
     change(cluster, resources=resources)
     await _is_kept(cluster)
@@ -208,7 +209,18 @@ async def primary_is_found_on_the_owner(cluster: SimCluster) -> None:
     await _is_added_to_a_group_on(cluster, "n3")
 
 
+async def forced_start_of_a_waiting_owner_is_refused(cluster: SimCluster) -> None:
+    resources = await _delete_database(cluster)
+    await succeed(cluster, OperationKind.START, to="n1")
+    cluster.world.database.unanswered.add("n3")
+    change(cluster, resources=resources)
+    await _is_left_alone(cluster, 20.0)
+    ended = await ask(cluster, OperationKind.START, "group/a", "n1", accepts_data_loss=True)
+    expect("stop it before" in ended.result, f"the admin is told what to do: {ended.result}")
+
+
 STORIES = (
+    (forced_start_of_a_waiting_owner_is_refused, ROLES),
     (empty_primary_answers_first, ROLES),
     (first_run_is_remembered_after_a_stop, ROLES),
     (primary_is_found_after_a_deletion, ROLES),

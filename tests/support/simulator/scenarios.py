@@ -85,9 +85,11 @@ async def ask(
     target: str,
     to: str | None = None,
     boot_id: str | None = None,
+    *,
+    accepts_data_loss: bool = False,
 ) -> Operation:
     """What a command line does: store the wish, wait for its end."""
-    number = cluster.operate(kind, target, to, boot_id)
+    number = cluster.operate(kind, target, to, boot_id, accepts_data_loss=accepts_data_loss)
 
     def ended() -> bool:
         found = operation(cluster, number)
