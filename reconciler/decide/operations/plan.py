@@ -298,7 +298,8 @@ def _needless_result(
         text = f"group {name} is not running, so it cannot be moved"
         return False, Advice(text, f"clusterctl start group/{name}")
     if operation.kind is OperationKind.START and runs(snapshot, name) and not stopping:
-        if operation.forced and is_first(snapshot, name):
+        is_repeated = record is not None and record.is_forced and owner == operation.forced
+        if operation.forced and not is_repeated and is_first(snapshot, name):
             text = f"group {name} is owned by {owner}; stop it before you force its start"
             return False, Advice(text, f"clusterctl stop group/{name}")
         return True, f"group {name} is already owned by {owner}"

@@ -116,6 +116,6 @@ def stale_scores(snapshot: Snapshot, group: str) -> list[str]:
     ]
 
 
-def forced_start(group: str) -> str:
+def forced_start(group: str, server: str = "SERVER") -> str:
     """Return the command with which an admin chooses the next primary."""
-    return f"clusterctl start group/{group} --to SERVER --accept-data-loss"
+    return f"clusterctl start group/{group} --to {server} --accept-data-loss"

@@ -109,10 +109,12 @@ def advice_for_first(snapshot: Snapshot, group: str) -> tuple[str, str] | None:
     if awaited := unprobed(snapshot, group, is_forced=True):
         advice = f"repair {awaited[0]}, or fence it and give up its data with `{force}`"
         return advice, f"clusterctl describe server/{awaited[0]}"
-    if fenced := unprobed(snapshot, group):
-        return f"start the agent on {fenced[0]}, or give up the writes that may be there", force
-    if drained := [server for server in found if cordon_of(snapshot, server)]:
+    online = (server for server in found if standing(snapshot, server) is Standing.ONLINE)
+    if drained := [server for server in online if cordon_of(snapshot, server)]:
         return f"{drained[0]} is drained", f"clusterctl undrain {drained[0]}"
+    if fenced := unprobed(snapshot, group):
+        advice = f"start the agent on {fenced[0]}, or give up the writes that may be there"
+        return advice, forced_start(group, found[0]) if len(found) == 1 else force
     if found and not instances.primaries(snapshot, group):
         advice = f"start the primary on {' or '.join(found)}, or give up its data with `{force}`"
         return advice, f"clusterctl logs group/{group}"
