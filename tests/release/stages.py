@@ -16,6 +16,8 @@ _LONG = (
     "tests/system/everyday",
     "tests/system/services",
     "tests/system/packaging",
+    "tests/system/acceptance",
+    "tests/benchmarks",
 )
 _SPLIT_BY = {"tests/reconciler": "mirror", "tests/system/integration": "pair"}
 """The longest folders, each with the pytest keyword of the tests that get a stage of their own."""
