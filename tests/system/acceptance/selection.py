@@ -51,7 +51,8 @@ DEFAULT = (
 # Long tests that run in addition to regressions/. Each entry holds the arguments of one pytest
 # process, such as "tests/system/faults/test_power.py" or "tests/reconciler/mirror -m long".
 LONG_TESTS: tuple[str, ...] = (
-    "tests/simulation -m long -k 'guards or history or ordinary_life or regressions or quiet'",
+    "tests/simulation -m long -k guards",
+    "tests/simulation -m long -k 'history or ordinary_life or regressions or quiet'",
     (
         "tests/system/integration/test_service_sets.py"
         " tests/system/integration/test_disk_release.py -m long"
