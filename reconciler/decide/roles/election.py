@@ -10,6 +10,7 @@ from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles.by_hand import marked
 from reconciler.decide.roles.instances import (
     has_diverged,
+    holder,
     primaries,
     role_of,
     score,
@@ -17,7 +18,6 @@ from reconciler.decide.roles.instances import (
     why_unpromotable,
 )
 from reconciler.decide.servers.membership import Standing, standing
-from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.snapshot import Snapshot
 
 OUTVOTED = 1.0
@@ -29,17 +29,10 @@ def elects(snapshot: Snapshot, group: str) -> bool:
     return cloned is not None and cloned.elects_among_replicas
 
 
-def _is_held(snapshot: Snapshot, group: str) -> bool:
-    stored = snapshot.ownerships.get(group)
-    if stored is None or stored.record.owner is None:
-        return False
-    return proof_of_stop(snapshot, stored.record) is None
-
-
 def lost_primary(snapshot: Snapshot, group: str) -> str | None:
     """Return the primary that has stopped without a demotion, and has no successor yet."""
     change = snapshot.changes.get(group)
-    if change is None or not elects(snapshot, group) or _is_held(snapshot, group):
+    if change is None or not elects(snapshot, group) or holder(snapshot, group):
         return None
     return change.record.primary or None
 
@@ -106,7 +99,7 @@ def stale_scores(snapshot: Snapshot, group: str) -> list[str]:
     server that sends heartbeats keeps its score, because its replica may still confirm commits.
     """
     stored = snapshot.ownerships.get(group)
-    if stored is None or stored.record.owner != snapshot.me or not _is_held(snapshot, group):
+    if stored is None or stored.record.owner != snapshot.me or not holder(snapshot, group):
         return []
     return [
         server
