@@ -1,10 +1,11 @@
 """The advice for a first promotion that waits, and the marks of a deleted resource."""
 
 from reconciler.decide.keys import Keys
+from reconciler.decide.records import Phase
 from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.roles.deleted import forget_deleted
-from reconciler.decide.roles.first_primary import advice_for_first
-from tests.reconciler.decide.roles_setup import attributes, replicas
+from reconciler.decide.roles.first_primary import advice_for_first, unprobed
+from tests.reconciler.decide.roles_setup import attributes, replicas, report
 
 
 def test_the_advice_names_the_server_that_holds_up_the_promotion():
@@ -22,3 +23,9 @@ def test_only_a_found_primary_is_remembered_after_a_deletion():
     marks = Attributes(kept={**kept, "found-primary-gone": "false"})
     (write,) = forget_deleted(replicas().put("attributes", "n2", marks).snapshot(), Keys("demo"))
     assert write.record.kept == kept
+
+
+def test_an_earlier_mark_does_not_count_while_the_instance_starts_again():
+    scene = report(replicas(), "n3", None, phase=Phase.STARTING)
+    assert unprobed(scene.snapshot(), "web") == ["n3"]
+    assert unprobed(report(scene, "n3", "stopped", phase=Phase.STARTING).snapshot(), "web") == []
