@@ -1,4 +1,4 @@
-"""Refuses changes after which the cluster would lose track of a promotion by hand.
+"""Refuses changes after which the cluster would lose track of a primary it did not promote.
 
 It knows of one only by a mark with the resource's name, which only a listed server can resolve.
 """
