@@ -179,8 +179,9 @@ usable() {
   "$1" -c 'import sys, ensurepip, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null
 }
 
+# The system's comes first: the package runs on it, and one built by hand is usually not optimized.
 find_python() {
-  for name in python3 python3.13 python3.12 python3.11; do
+  for name in /usr/bin/python3 python3 python3.13 python3.12 python3.11; do
     if command -v "$name" >/dev/null 2>&1 && usable "$name"; then
       command -v "$name"
       return 0
