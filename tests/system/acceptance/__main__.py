@@ -22,6 +22,8 @@ from tests.system.acceptance.rows import ROWS
 from tests.system.acceptance.scenario import Scenario
 from tests.system.acceptance.site_columns import SITE_COLUMNS
 
+SLICES = 4
+
 
 def parse(words: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.system.acceptance", description=__doc__)
@@ -34,6 +36,7 @@ def parse(words: Sequence[str]) -> argparse.Namespace:
     add("--minutes", type=float, default=0.0, help="random events for this long")
     add("--seed", type=int, default=1, help="seed of the random events (default 1)")
     add("--only", nargs="+", metavar="TEXT", help="only jobs whose name contains one of these")
+    add("--slice", type=int, metavar="N", help=f"of the pytest jobs, only slice N modulo {SLICES}")
     add("--jobs", type=int, choices=(1, 2), default=2, help="labs at a time (default 2)")
     add("--output", type=Path, default=SOURCE / "build/acceptance", help="folder for the logs")
     add("--list", action="store_true", help="name the jobs, and run nothing")
@@ -64,6 +67,14 @@ def on_a_pair(scenarios: Sequence[Scenario]) -> list[Scenario]:
         if columns or lab.minutes:
             found.append(replace(lab, name=f"pair-{lab.name}", columns=columns, servers=2))
     return found
+
+
+def slice_of(jobs: Sequence[Job], number: int) -> list[Job]:
+    """Return one slice of the jobs, and report the others."""
+    for index, job in enumerate(jobs):
+        if (index - number) % SLICES:
+            print(f"SKIPPED {job.folder.name}: it is in slice {index % SLICES}")
+    return list(jobs[number % SLICES :: SLICES])
 
 
 def choose(options: argparse.Namespace) -> list[Job]:
@@ -97,7 +108,8 @@ def choose(options: argparse.Namespace) -> list[Job]:
         modules = sorted(SOURCE.glob("tests/system/acceptance/regressions/test_*.py"))
         tests = [*(str(path.relative_to(SOURCE)) for path in modules), *selection.LONG_TESTS]
     jobs = [scenario_job(scenario, output) for scenario in scenarios]
-    jobs += [pytest_job(arguments, output) for arguments in tests]
+    long_jobs = [pytest_job(arguments, output) for arguments in tests]
+    jobs += long_jobs if options.slice is None else slice_of(long_jobs, options.slice)
     return [job for job in jobs if any(text in job.folder.name for text in options.only or [""])]
 
 

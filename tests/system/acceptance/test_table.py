@@ -9,7 +9,7 @@ import pytest
 
 from clusterctl.recipes._answers import all_recipes
 from tests.support.lab.lab_under_test import eventually
-from tests.system.acceptance.__main__ import choose, parse
+from tests.system.acceptance.__main__ import SLICES, choose, parse
 from tests.system.acceptance.cluster import Cluster
 from tests.system.acceptance.columns import COLUMNS
 from tests.system.acceptance.jobs import Job, _Run, run_all
@@ -33,6 +33,16 @@ def test_all_rows_fit_into_one_lab() -> None:
 def test_the_default_covers_each_row_without_instances_and_each_column() -> None:
     assert {row for lab in DEFAULT for row in lab.rows} >= {r.name for r in (*MIRRORED, *SERVICES)}
     assert {column for lab in DEFAULT for column in lab.columns} == set(COLUMNS)
+
+
+def test_consecutive_slices_run_each_scenario_always_and_each_pytest_job_once(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    run = [job for number in range(SLICES) for job in choose(parse([f"--slice={1001 + number}"]))]
+    printed = capsys.readouterr().out
+    for job in choose(parse([])):
+        assert run.count(job) == (1 if "pytest" in job.command else SLICES)
+        assert printed.count(f"SKIPPED {job.folder.name}: ") == SLICES - run.count(job)
 
 
 def test_the_table_has_every_cell() -> None:
