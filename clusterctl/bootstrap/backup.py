@@ -30,7 +30,9 @@ from reconciler import __version__
 from reconciler.config import load_config
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Identity
+from reconciler.decide.records.agent_metadata import FOUND_PRIMARY, Attributes
 from reconciler.decide.records.pair import Spare
+from reconciler.decide.roles.first_primary import RESTORED
 from reconciler.ports.store import KeyValue, Store
 from reconciler.repository import SpecRepository
 
@@ -101,13 +103,14 @@ def belongs(keys: Keys, key: str) -> bool:
     records are kept nevertheless, because only they show that a mirror has been in use and which
     operator consents were already used. So is what tells whose fence device is whose, because a
     server may have to be fenced before its neighbours have reported again. So are the mirrors'
-    checkpoints, which reveal a server that returns from an older snapshot.
+    checkpoints, which reveal a server that returns from an older snapshot. So is the fact that a
+    first promotion was pending, because the replicas may still be empty.
     """
     path = keys.parse(key)
     return (
         path[0] == "spec"
         or path[:2] in (("run", "groups"), ("run", "mirrors"), ("run", "consents"))
-        or path[:2] == ("run", "identities")
+        or path[:2] in (("run", "identities"), ("run", "attributes"))
         or path in (("run", "store"), ("run", "spare"))
         or is_checkpoints(keys, key)
         or path[0] == "config"
@@ -193,7 +196,8 @@ async def save(
 def durable_part(keys: Keys, item: KeyValue) -> KeyValue:
     """Remove the parts of a record that hold only for the store that is saved.
 
-    Those are a pair's spare member, and the boots of a machine, which may be replaced later.
+    Those are a pair's spare member, the boots of a machine, which may be replaced later, and the
+    attributes of resource agents.
     """
     try:
         if item.key == keys.spare:
@@ -202,9 +206,19 @@ def durable_part(keys: Keys, item: KeyValue) -> KeyValue:
             known = Identity.from_bytes(item.value)
             wiring = Identity(server=known.server, uuid=known.uuid, devices=known.devices)
             return replace(item, value=wiring.to_bytes())
+        if item.key.startswith(keys.attributes("")):
+            return replace(item, value=Attributes(kept=_pending_promotions(item)).to_bytes())
     except ValidationError:
         return item
     return item
+
+
+def _pending_promotions(item: KeyValue) -> dict[str, str]:
+    try:
+        names = Attributes.from_bytes(item.value).kept
+    except ValidationError:
+        return {}  # a restore must not bring the damage back
+    return {name: RESTORED for name in names if name.startswith(FOUND_PRIMARY)}
 
 
 def _without_password(keys: Keys, item: KeyValue) -> KeyValue:

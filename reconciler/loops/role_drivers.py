@@ -7,7 +7,7 @@ from dataclasses import replace
 from reconciler.decide.ownership.departures import heads_for, in_transit
 from reconciler.decide.records.roles import InstanceRole, Intent
 from reconciler.decide.roles.by_hand import marked, why_passed_over
-from reconciler.decide.roles.first_primary import found_on, why_not_first
+from reconciler.decide.roles.first_primary import found_on, why_admin_chooses, why_not_first
 from reconciler.decide.roles.instances import DIVERGED, primaries, why_unpromotable
 from reconciler.decide.roles.unchecked import doubted
 from reconciler.decide.snapshot import Snapshot
@@ -318,7 +318,9 @@ class RoleDriver(_NoMigration):
             if self._is_unsure and await instance.check() is InstanceRole.UNKNOWN:
                 return "an earlier action to end"
             # After a switchover by hand, the replicas still need the notifications of a promotion.
-            if instance.role is InstanceRole.REPLICA or (is_primary and self._is_marked()):
+            # Only a promotion corrects the Redis agent's record of the primary that it probed last.
+            had_rival = self._is_marked() or why_admin_chooses(snapshot, self._group)
+            if instance.role is InstanceRole.REPLICA or (is_primary and had_rival):
                 both = Permit(own.epoch, lambda: permit.is_valid() and own.is_valid())
                 await instance.promote(both)
             elif is_primary and self._is_found():

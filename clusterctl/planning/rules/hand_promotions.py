@@ -8,7 +8,7 @@ from clusterctl.client.failure import Failure
 from clusterctl.planning.rules.rule import Change
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.roles.by_hand import probe_mark, switchover_mark
-from reconciler.decide.roles.first_primary import FOUND, found_mark
+from reconciler.decide.roles.first_primary import MAY_HAVE_DATA, found_mark
 from reconciler.decide.roles.unchecked import unchecked_mark
 from reconciler.decide.servers.released import last_boots
 from specs.instances import PRIMARY_REPLICA
@@ -32,7 +32,7 @@ def refuse_forgetting_promotions(change: Change) -> None:
 
 def _refuse_marked(records: StoredRecords, server: str, resource: str, group: str) -> None:
     attributes = records.attributes.get(server)
-    if attributes is not None and attributes.kept.get(found_mark(resource)) == FOUND:
+    if attributes is not None and attributes.kept.get(found_mark(resource)) in MAY_HAVE_DATA:
         text = (
             f"refused: only {server} may have the data of {resource}; keep its name and its "
             f"servers until group {group} has started"

@@ -16,6 +16,9 @@ from reconciler.decide.servers.membership import Standing, standing
 from reconciler.decide.snapshot import Snapshot
 
 FOUND, NOT_FOUND = "true", "false"
+RESTORED = "restored"
+"""A mark from a backup. The cluster may have promoted any server since that was taken."""
+MAY_HAVE_DATA = (FOUND, RESTORED)
 
 
 def found_mark(resource: str) -> str:
@@ -36,9 +39,28 @@ def _marks(snapshot: Snapshot, group: str) -> dict[str, str]:
 
 
 def found_on(snapshot: Snapshot, group: str) -> list[str]:
-    """Return the servers that have found a primary, whether it still runs or not."""
+    """Return the servers that may have found a primary, whether it still runs or not."""
     marks = _marks(snapshot, group) if is_first(snapshot, group) else {}
-    return [server for server, value in marks.items() if value == FOUND]
+    return [server for server, value in marks.items() if value in MAY_HAVE_DATA]
+
+
+def why_admin_chooses(snapshot: Snapshot, group: str) -> str | None:
+    """Explain why the marks do not tell which server has the data; None if they do.
+
+    The last primary left running proves nothing: the one with the data may have crashed.
+    """
+    found = found_on(snapshot, group)
+    if found and RESTORED in _marks(snapshot, group).values():
+        return "the store was restored from a backup taken before the first promotion"
+    if len(found) > 1:
+        return f"{' and '.join(found)} were primaries before the cluster managed them"
+    return None
+
+
+def awaits_choice(snapshot: Snapshot, group: str) -> bool:
+    """Return whether an admin has yet to choose the first primary."""
+    is_chosen = instances.holder(snapshot, group) and snapshot.ownerships[group].record.is_forced
+    return not is_chosen and why_admin_chooses(snapshot, group) is not None
 
 
 def is_finding(snapshot: Snapshot, group: str, role: InstanceRole) -> bool:
@@ -56,7 +78,7 @@ def due_marks(snapshot: Snapshot, group: str, *, has_found: bool) -> dict[str, s
     marks, value = _marks(snapshot, group), FOUND if has_found else NOT_FOUND
     if not is_first(snapshot, group):
         return dict.fromkeys(marks)
-    return {} if marks.get(snapshot.me) in (FOUND, value) else {snapshot.me: value}
+    return {} if marks.get(snapshot.me) in (*MAY_HAVE_DATA, value) else {snapshot.me: value}
 
 
 def needs_probe(snapshot: Snapshot, group: str) -> bool:
@@ -95,9 +117,10 @@ def why_not_first(snapshot: Snapshot, group: str, server: str, *, is_forced: boo
     """
     if not is_first(snapshot, group):
         return None
-    is_primary = server in instances.primaries(snapshot, group)
+    if not is_forced and (why := why_admin_chooses(snapshot, group)):
+        return why
     for other in (name for name in found_on(snapshot, group) if name != server):
-        if not (is_primary or is_forced) or may_be_primary(snapshot, group, other):
+        if not is_forced or may_be_primary(snapshot, group, other):
             return f"{other} was the primary before the cluster managed it"
     awaited = (name for name in unprobed(snapshot, group, is_forced=is_forced) if name != server)
     return next((f"{name} has not checked whether it runs a primary" for name in awaited), None)
@@ -109,6 +132,8 @@ def advice_for_first(snapshot: Snapshot, group: str) -> tuple[str, str] | None:
     if awaited := unprobed(snapshot, group, is_forced=True):
         advice = f"repair {awaited[0]}, or fence it and give up its data with `{force}`"
         return advice, f"clusterctl describe server/{awaited[0]}"
+    if why_admin_chooses(snapshot, group):
+        return "choose the server whose data to keep, and stop any primary on the others", force
     online = (server for server in found if standing(snapshot, server) is Standing.ONLINE)
     if drained := [server for server in online if cordon_of(snapshot, server)]:
         return f"{drained[0]} is drained", f"clusterctl undrain {drained[0]}"

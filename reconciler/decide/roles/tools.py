@@ -4,6 +4,7 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.records import Phase
 from reconciler.decide.records.roles import InstanceRole, Stage
 from reconciler.decide.roles.changes import is_taken
+from reconciler.decide.roles.first_primary import awaits_choice
 from reconciler.decide.roles.instances import is_granted, may_rival_a_primary, status_of
 from reconciler.decide.servers.membership import (
     Standing,
@@ -70,6 +71,9 @@ def instance_roles(snapshot: Snapshot) -> dict[str, dict[str, str]]:
                     found[plain_name(one.name)][server] = one.role or "started"
         if cloned.promotable in found:
             roles = found[cloned.promotable] | _roles_in_change(snapshot, group)
+            if awaits_choice(snapshot, group):
+                # A Redis that restarts or is demoted would replace its data with a primary's.
+                roles = {s: r for s, r in roles.items() if r != InstanceRole.PRIMARY}
             found[cloned.promotable] = {s: r for s, r in roles.items() if r != InstanceRole.STOPPED}
     return found
 

@@ -10,6 +10,7 @@ from reconciler.decide.actions import Reason, Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.memo import memoized
 from reconciler.decide.records import Cause, CauseCode, Ownership, Phase, Proof, StoreLife, Wanted
+from reconciler.decide.servers.first_start import has_run
 from reconciler.decide.servers.membership import any_boot, proven_off, session_of, unreadable
 from reconciler.decide.servers.released import outside_on
 from reconciler.decide.snapshot import Snapshot
@@ -187,7 +188,7 @@ def forget_owner(snapshot: Snapshot, keys: Keys, name: str) -> Write | None:
         epoch=floor,
         wanted=Wanted.OFFLINE if left_on else stored.record.wanted,
         left_on=left_on,
-        proven=proven if left_on else None,
+        proven=proven if left_on or _awaits_first_primary(snapshot, name) else None,
         stopped_resources=stored.record.stopped_resources,
         on_store_loss=stored.record.on_store_loss,
         proof=Proof.RELEASED,
@@ -198,6 +199,11 @@ def forget_owner(snapshot: Snapshot, keys: Keys, name: str) -> Write | None:
     depends = ((keys.store_life, snapshot.store_life.mod_revision),)
     reason = Reason.of("owner_forgotten", group=name, server=stored.record.owner)
     return Write(keys.group(name), new, stored.mod_revision, reason, depends)
+
+
+def _awaits_first_primary(snapshot: Snapshot, name: str) -> bool:
+    cloned = snapshot.specs.cloned.get(name)
+    return bool(cloned and cloned.promotable and not has_run(snapshot, name, cloned.promotable))
 
 
 def _released_since(snapshot: Snapshot, record: Ownership) -> dict[str, str]:

@@ -5,6 +5,7 @@ from reconciler.decide.records import Phase
 from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.roles.deleted import forget_deleted
 from reconciler.decide.roles.first_primary import advice_for_first, unprobed
+from reconciler.decide.roles.tools import instance_roles
 from tests.reconciler.decide.roles_setup import attributes, replicas, report
 
 
@@ -29,3 +30,10 @@ def test_an_earlier_mark_does_not_count_while_the_instance_starts_again():
     scene = report(replicas(), "n3", None, phase=Phase.STARTING)
     assert unprobed(scene.snapshot(), "web") == ["n3"]
     assert unprobed(report(scene, "n3", "stopped", phase=Phase.STARTING).snapshot(), "web") == []
+
+
+def test_resource_agents_see_no_primary_until_an_admin_has_chosen_one():
+    scene = attributes(report(replicas(), "n1", "primary"), "n1", {"found-primary-pg": "true"})
+    assert instance_roles(scene.snapshot())["pg"]["n1"] == "primary"
+    attributes(scene, "n3", {"found-primary-pg": "true"})
+    assert instance_roles(scene.snapshot())["pg"] == {"n2": "replica", "n3": "replica"}

@@ -329,7 +329,10 @@ async def two_primaries_are_found(cluster: SimCluster) -> None:
     await until_told(cluster, "is already a primary", within_s=20.0)
     expect((roles(cluster), cluster.owner("a")) == ("RPP", None), roles(cluster))
     cluster.world.set_primary("n2", "pg@n2", is_primary=False, by_hand=True)
+    await stays(cluster, lambda: cluster.owner("a"), "the owner", 10.0)
+    cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
     await reach(cluster, "RRP", "n3")
+    expect("promote n3" in actions(cluster), "its resource agent records the choice")
 
 
 async def no_score_is_positive(cluster: SimCluster) -> None:

@@ -24,6 +24,7 @@ from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.database import NAME
 from tests.support.simulator.faults import change
 from tests.support.simulator.play import until
+from tests.support.simulator.restoring import FIRST, back_up, restore, say_restored
 from tests.support.simulator.scenarios import ask, blocked, expect
 
 PAST_THE_BARRIER_S = 130.0
@@ -154,7 +155,53 @@ async def empty_primary_answers_first(cluster: SimCluster) -> None:
     await stays(cluster, lambda: cluster.owner("a"), "the owner", PAST_THE_BARRIER_S)
     kill(cluster, "n1")
     cluster.world.database.unanswered.clear()
-    await reach(cluster, "RRP", "n3", within_s=330.0)
+    await until_told(cluster, "n1 and n3 were primaries", within_s=330.0)
+    await _choose(cluster, "n3")
+
+
+async def _choose(cluster: SimCluster, server: str) -> None:
+    await stays(cluster, lambda: cluster.owner("a"), "the owner", 20.0)
+    expect(not cluster.owner("a"), "the group waits for the admin")
+    cluster.operate(OperationKind.START, "group/a", server, accepts_data_loss=True)
+    await reach(cluster, "".join("P" if one == server else "R" for one in cluster.names), server)
+
+
+async def one_of_two_found_primaries_crashes(cluster: SimCluster) -> None:
+    power_on(cluster)
+    runs_already(cluster, "n1")
+    runs_already(cluster, "n3")
+    await until_told(cluster, "n1 and n3 are primaries")
+    kill(cluster, "n3")
+    await stays(cluster, lambda: cluster.owner("a"), "the owner", 30.0)
+    kill(cluster, "n1")
+    await _choose(cluster, "n3")
+
+
+async def _restore_waits_for_the_admin(cluster: SimCluster, saved: dict[str, bytes]) -> None:
+    restore(cluster, saved, 50)
+    await asyncio.sleep(10.0)
+    say_restored(cluster)
+    await until_told(cluster, "a backup taken before the first promotion", within_s=330.0)
+
+
+async def found_primary_is_down_at_a_restore(cluster: SimCluster) -> None:
+    cluster.world.state.store_id = FIRST
+    await _is_found_and_lost(cluster)
+    await _restore_waits_for_the_admin(cluster, back_up(cluster))
+    cluster.world.cannot_start.clear()
+    await reach(cluster, "RRR", None, within_s=330.0)
+    await _choose(cluster, "n3")
+
+
+async def found_primary_was_replaced_since_the_backup(cluster: SimCluster) -> None:
+    cluster.world.state.store_id = FIRST
+    await _is_found_and_lost(cluster)
+    saved = back_up(cluster)
+    cluster.operate(OperationKind.START, "group/a", "n2", accepts_data_loss=True)
+    await reach(cluster, "RP-", "n2")
+    cluster.world.cannot_start.clear()
+    await _restore_waits_for_the_admin(cluster, saved)
+    await _choose(cluster, "n2")
 
 
 async def first_run_is_remembered_after_a_stop(cluster: SimCluster) -> None:
@@ -220,6 +267,9 @@ async def forced_start_of_a_waiting_owner_is_refused(cluster: SimCluster) -> Non
 
 
 STORIES = (
+    (one_of_two_found_primaries_crashes, ROLES),
+    (found_primary_is_down_at_a_restore, ROLES),
+    (found_primary_was_replaced_since_the_backup, ROLES),
     (forced_start_of_a_waiting_owner_is_refused, ROLES),
     (empty_primary_answers_first, ROLES),
     (first_run_is_remembered_after_a_stop, ROLES),

@@ -109,6 +109,11 @@ def no_mark_of_a_found_primary(patch: Patch) -> None:
     patch.setattr("reconciler.loops.first_primary.is_finding", lambda *_: False)
 
 
+def no_marks_in_a_backup(patch: Patch) -> None:
+    """After a restore from before the first promotion, an admin chooses the primary."""
+    patch.setattr("clusterctl.bootstrap.backup.RESTORED", "false")
+
+
 def no_wait_for_the_first_probes(patch: Patch) -> None:
     """The first promotion waits until each server has checked for a primary."""
     patch.setattr("reconciler.decide.roles.first_primary.unprobed", lambda *_, **__: [])
@@ -260,6 +265,7 @@ GUARDS = (
     (no_wait_for_starting_replicas, failures.all_lose_power_and_the_primary_stays_off, ROLES),
     (no_adoption_of_a_primary, failures.running_primary_is_adopted, ROLES),
     (no_mark_of_a_found_primary, first_primary.found_primary_crashes_and_returns, ROLES),
+    (no_marks_in_a_backup, first_primary.found_primary_is_down_at_a_restore, ROLES),
     (no_wait_for_the_first_probes, first_primary.monitor_of_the_found_primary_times_out, ROLES),
     (no_compare_of_scores, failures.score_falls_while_the_grant_travels, ROLES),
     (no_last_look_at_the_score, failures.score_falls_before_the_promotion, ROLES),

@@ -1,0 +1,84 @@
+"""A newly installed Redis is an empty primary. It must never replace the data of the real one."""
+
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.support.lab.lab_under_test import (
+    LabUnderTest,
+    clusterctl,
+    eventually,
+    in_process,
+    needs_lab,
+)
+from tests.system.acceptance.rows.stores import REDIS
+
+needs_redis = pytest.mark.skipif(not shutil.which("redis-server"), reason="needs redis-server")
+pytestmark = [pytest.mark.timeout(900), *needs_lab, needs_redis, pytest.mark.long]
+
+WAIT_S = 180.0
+SERVERS = ("n1", "n2", "n3")
+SOCKET = "/run/redis/redis.sock"
+START_PRIMARY = f"""
+install -d -o redis /run/redis
+runuser -u redis -- /usr/bin/redis-server /etc/redis/redis.conf --unixsocket {SOCKET}
+until redis-cli -e -s {SOCKET} replicaof no one; do sleep 0.2; done
+"""
+
+
+@pytest.fixture
+def lab(tmp_path: Path) -> Iterator[LabUnderTest]:
+    shown = [("why", "group/redis"), ("events",)]
+    options = ("--systemd", "--profile", "wan")
+    with LabUnderTest.running(tmp_path / "lab", *options, shown=shown) as made:
+        for server in SERVERS:
+            made.output(server, "sh", "-ec", REDIS.install)
+        yield made
+
+
+def redis(lab: LabUnderTest, server: str, *command: str) -> list[str]:
+    return lab.run(server, "redis-cli", "-s", SOCKET, *command)[1].split()
+
+
+def why() -> str:
+    return " ".join(in_process("why", "group/redis")[1].split())
+
+
+def wait_for_replica(lab: LabUnderTest, server: str) -> None:
+    def is_reported() -> bool:
+        status = lab.records().group_status.get((server, f"redis@{server}"))
+        return bool(status and status.phase == "online" and status.resources[0].role == "replica")
+
+    eventually(is_reported, f"{server} runs a replica", WAIT_S)
+
+
+def test_the_primary_with_data_crashes_beside_an_empty_one(
+    lab: LabUnderTest, tmp_path: Path
+) -> None:
+    for server in ("n1", "n2"):
+        lab.output(server, "sh", "-ec", START_PRIMARY)
+    redis(lab, "n2", "set", "row", "kept")
+    # The resource agent points replicas to the primary that it has probed last.
+    lab.output("n1", "pkill", "-STOP", "redis-server")
+    (tmp_path / "redis.yaml").write_text(REDIS.more_specs)
+    clusterctl("apply", "-f", str(tmp_path / "redis.yaml"))
+    wait_for_replica(lab, "n3")
+    lab.output("n1", "pkill", "-CONT", "redis-server")
+    eventually(lambda: "n1 and n2 are primaries" in why(), "both are found", WAIT_S)
+
+    lab.output("n2", "pkill", "-KILL", "redis-server")
+    wait_for_replica(lab, "n2")
+    assert redis(lab, "n2", "get", "row") == ["kept"]
+    assert "--to SERVER --accept-data-loss" in why()
+
+    redis(lab, "n1", "shutdown")
+    wait_for_replica(lab, "n1")
+    clusterctl("start", "group/redis", "--to", "n2", "--accept-data-loss")
+    assert redis(lab, "n2", "append", "row", "-too") == ["8"]
+    eventually(
+        lambda: all(redis(lab, server, "get", "row") == ["kept-too"] for server in SERVERS),
+        "the replicas follow the chosen primary",
+        WAIT_S,
+    )
