@@ -441,6 +441,9 @@ class Model:
 
     def _report(self, report: GroupStatus) -> None:
         store, server = self.store, report.server
+        if before := store.tables["group_status"].get((server, report.group)):
+            # Otherwise the first move of a primary would look like its first promotion.
+            report = report.model_copy(update={"proven": before.proven})
         store.report(report)
         reports, is_up = store.tables["group_status"], report.phase is Phase.ONLINE
         if instance := with_role(self.specs, reports, report.group, server, is_primary=is_up):

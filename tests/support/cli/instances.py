@@ -95,6 +95,13 @@ def with_db(cluster: FakeCluster) -> FakeCluster:
         ResourceStatus(name="pg", type="primary-role", state="active"),
         ResourceStatus(name="db-ip", type="floating-ip", state="active"),
     )
-    status = GroupStatus(group="db", server="n1", epoch=1, phase=Phase.ONLINE, resources=resources)
+    status = GroupStatus(
+        group="db",
+        server="n1",
+        epoch=1,
+        phase=Phase.ONLINE,
+        resources=resources,
+        proven={"pg": "digest"},
+    )
     cluster.put(KEYS.group_status("n1", "db"), status)
     return cluster
