@@ -73,7 +73,7 @@ def slice_of(jobs: Sequence[Job], number: int) -> list[Job]:
     """Return one slice of the jobs, and report the others."""
     for index, job in enumerate(jobs):
         if (index - number) % SLICES:
-            print(f"SKIPPED {job.folder.name}: it is in slice {index % SLICES}")
+            print(f"NOT RUN {job.folder.name}: it is in slice {index % SLICES}")
     return list(jobs[number % SLICES :: SLICES])
 
 

@@ -42,7 +42,7 @@ def test_consecutive_slices_run_each_scenario_always_and_each_pytest_job_once(
     printed = capsys.readouterr().out
     for job in choose(parse([])):
         assert run.count(job) == (1 if "pytest" in job.command else SLICES)
-        assert printed.count(f"SKIPPED {job.folder.name}: ") == SLICES - run.count(job)
+        assert printed.count(f"NOT RUN {job.folder.name}: ") == SLICES - run.count(job)
 
 
 def test_the_table_has_every_cell() -> None:
