@@ -30,9 +30,8 @@ from reconciler import __version__
 from reconciler.config import load_config
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Identity
-from reconciler.decide.records.agent_metadata import FOUND_PRIMARY, Attributes
+from reconciler.decide.records.agent_metadata import FOUND_PRIMARY, FROM_BACKUP, Attributes
 from reconciler.decide.records.pair import Spare
-from reconciler.decide.roles.first_primary import RESTORED
 from reconciler.ports.store import KeyValue, Store
 from reconciler.repository import SpecRepository
 
@@ -218,7 +217,7 @@ def _pending_promotions(item: KeyValue) -> dict[str, str]:
         names = Attributes.from_bytes(item.value).kept
     except ValidationError:
         return {}  # a restore must not bring the damage back
-    return {name: RESTORED for name in names if name.startswith(FOUND_PRIMARY)}
+    return {name: FROM_BACKUP for name in names if name.startswith(FOUND_PRIMARY)}
 
 
 def _without_password(keys: Keys, item: KeyValue) -> KeyValue:

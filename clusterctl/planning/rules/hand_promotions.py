@@ -34,7 +34,7 @@ def _refuse_marked(records: StoredRecords, server: str, resource: str, group: st
     attributes = records.attributes.get(server)
     if attributes is not None and attributes.kept.get(found_mark(resource)) in MAY_HAVE_DATA:
         text = (
-            f"refused: only {server} may have the data of {resource}; keep its name and its "
+            f"refused: {server} may have the only data of {resource}; keep its name and its "
             f"servers until group {group} has started"
         )
         raise Failure(text, ExitCode.REFUSED, f"clusterctl why group/{group}")

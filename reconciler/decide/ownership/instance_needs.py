@@ -10,8 +10,8 @@ from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records import Candidate, Cause, CauseCode, Ownership, Phase
 from reconciler.decide.roles import instances
 from reconciler.decide.roles.by_hand import owner_waits_for, switched_to
-from reconciler.decide.roles.election import why_election_is_unsafe
-from reconciler.decide.roles.first_primary import found_on
+from reconciler.decide.roles.election import forced_start, why_election_is_unsafe
+from reconciler.decide.roles.first_primary import found_on, why_admin_chooses
 from reconciler.decide.roles.unchecked import lasting, unchecked_words
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import clock_time
@@ -44,7 +44,9 @@ def wait_for_instances(
             return None
     elif not starting:
         until = since + ELECTION_S
-        if not _is_electing(snapshot, group) or snapshot.wall >= until:
+        is_forced = case.operation is not None and case.operation.forced
+        needs_admin = not is_forced and why_admin_chooses(snapshot, group)
+        if needs_admin or not _is_electing(snapshot, group) or snapshot.wall >= until:
             return None
     else:
         until = 0.0
@@ -105,6 +107,10 @@ def unsuitable_owner(case: GroupCase, record: Ownership) -> Cause | GroupPlan | 
         return Cause(f"{chosen} was promoted by hand in maintenance mode")
     if (unseen := owner_waits_for(snapshot, group)) is not None:
         return Cause(unchecked_words(unseen), CauseCode.UNCHECKED)
+    if not record.is_forced and (doubt := why_admin_chooses(snapshot, group)):
+        advice = f"stop the group, and choose its primary with `{forced_start(group)}`"
+        command = f"clusterctl stop group/{group}"
+        return GroupPlan(verdict=verdict_of(case, Phase.BLOCKED, (doubt, advice), (), command))
     if is_primary and (instances.score(snapshot, group, owner) or 0.0) < 0:
         return Cause(f"on {owner}, {instances.why_unpromotable(snapshot, group, owner)}")
     needed = instances.needed_by(snapshot, group)

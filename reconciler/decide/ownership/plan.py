@@ -157,7 +157,7 @@ def _is_still_needed(snapshot: Snapshot, record: Ownership) -> bool:
 
 
 def _stop(case: GroupCase) -> GroupPlan:
-    record = case.record or Ownership(group=case.name, epoch=0)
+    record = case.record or Ownership(group=case.name, epoch=0, proven={})
     if record.owner is not None and proof_of_stop(case.snapshot, record) is None:
         if record.releasing and record.wanted is Wanted.OFFLINE:
             return _owned(case, record)

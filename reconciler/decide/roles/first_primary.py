@@ -5,7 +5,7 @@ run the primary, each server therefore stores whether its monitor has found one.
 report, that mark outlasts a restart of the instance or of its server.
 """
 
-from reconciler.decide.records.agent_metadata import FOUND_PRIMARY
+from reconciler.decide.records.agent_metadata import FOUND_PRIMARY, FROM_BACKUP
 from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles import instances
 from reconciler.decide.roles.by_hand import may_be_primary
@@ -16,9 +16,7 @@ from reconciler.decide.servers.membership import Standing, standing
 from reconciler.decide.snapshot import Snapshot
 
 FOUND, NOT_FOUND = "true", "false"
-RESTORED = "restored"
-"""A mark from a backup. The cluster may have promoted any server since that was taken."""
-MAY_HAVE_DATA = (FOUND, RESTORED)
+MAY_HAVE_DATA = (FOUND, FROM_BACKUP)
 
 
 def found_mark(resource: str) -> str:
@@ -50,7 +48,7 @@ def why_admin_chooses(snapshot: Snapshot, group: str) -> str | None:
     The last primary left running proves nothing: the one with the data may have crashed.
     """
     found = found_on(snapshot, group)
-    if found and RESTORED in _marks(snapshot, group).values():
+    if found and FROM_BACKUP in _marks(snapshot, group).values():
         return "the store was restored from a backup taken before the first promotion"
     if len(found) > 1:
         return f"{' and '.join(found)} were primaries before the cluster managed them"

@@ -6,12 +6,15 @@ from reconciler.decide.snapshot import Snapshot
 def has_run(snapshot: Snapshot, group: str, resource: str) -> bool:
     """Return whether the cluster has ever started the resource successfully.
 
-    Coordinators of older versions do not record this information.
+    Coordinators of older versions do not record this information. They run no resource with
+    roles, so such a resource is new.
     """
     owned = snapshot.ownerships.get(group)
     if owned is None:
         return False
     told = snapshot.group_status.get((owned.record.owner or "", group))
-    if owned.record.proven is None or owned.record.proven.get(resource):
+    proven, cloned = owned.record.proven, snapshot.specs.cloned.get(group)
+    has_roles = cloned is not None and cloned.promotable == resource
+    if (proven is None and not has_roles) or (proven and proven.get(resource)):
         return True
     return told is not None and resource in told.proven

@@ -10,10 +10,10 @@ from reconciler.decide.actions import Reason, Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.memo import memoized
 from reconciler.decide.records import Cause, CauseCode, Ownership, Phase, Proof, StoreLife, Wanted
-from reconciler.decide.servers.first_start import has_run
+from reconciler.decide.records.agent_metadata import FOUND_PRIMARY, FROM_BACKUP
 from reconciler.decide.servers.membership import any_boot, proven_off, session_of, unreadable
 from reconciler.decide.servers.released import outside_on
-from reconciler.decide.snapshot import Snapshot
+from reconciler.decide.snapshot import Snapshot, resource_digest
 
 COUNTER_BITS = 48
 LAST_GENERATION = (1 << 16) - 1
@@ -188,7 +188,7 @@ def forget_owner(snapshot: Snapshot, keys: Keys, name: str) -> Write | None:
         epoch=floor,
         wanted=Wanted.OFFLINE if left_on else stored.record.wanted,
         left_on=left_on,
-        proven=proven if left_on or _awaits_first_primary(snapshot, name) else None,
+        proven=proven if left_on else _proven_after_restore(snapshot, stored.record),
         stopped_resources=stored.record.stopped_resources,
         on_store_loss=stored.record.on_store_loss,
         proof=Proof.RELEASED,
@@ -201,9 +201,20 @@ def forget_owner(snapshot: Snapshot, keys: Keys, name: str) -> Write | None:
     return Write(keys.group(name), new, stored.mod_revision, reason, depends)
 
 
-def _awaits_first_primary(snapshot: Snapshot, name: str) -> bool:
-    cloned = snapshot.specs.cloned.get(name)
-    return bool(cloned and cloned.promotable and not has_run(snapshot, name, cloned.promotable))
+def _proven_after_restore(snapshot: Snapshot, record: Ownership) -> dict[str, str] | None:
+    """Return None for "unknown", unless the backup shows that the group's primary has run.
+
+    An owner reports that only in its status, which is not saved, but it also ends the marks.
+    """
+    cloned = snapshot.specs.cloned.get(record.group)
+    if cloned is None or not (resource := cloned.promotable):
+        return None
+    marks = [one.record.kept.get(FOUND_PRIMARY + resource) for one in snapshot.attributes.values()]
+    was_running = record.owner is not None and FROM_BACKUP not in marks
+    if not was_running and not (record.proven or {}).get(resource):
+        return None
+    resources = snapshot.specs.resources_of(record.group)
+    return {name: resource_digest(one) for name, one in resources.items()}
 
 
 def _released_since(snapshot: Snapshot, record: Ownership) -> dict[str, str]:

@@ -336,7 +336,7 @@ def test_a_change_does_not_hide_the_primary_of_the_first_apply(
     file = db.file("db.yaml", f"{SPECS}---\n{CHANGED.replace(*edit)}")
     db.put(KEYS.attributes("n3"), Attributes(kept={"found-primary-pg": found}))
     told = db.run("--timeout", "1s", "apply", file, "--prune", "--stop", "--dry-run")
-    assert (told.code == 5 and "only n3 may have the data" in told.err) is (found == "true")
+    assert (told.code == 5 and "n3 may have the only data" in told.err) is (found == "true")
 
 
 @pytest.mark.parametrize("gone", ["resource/pg", "server/n3"])

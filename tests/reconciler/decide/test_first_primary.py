@@ -1,11 +1,17 @@
 """The advice for a first promotion that waits, and the marks of a deleted resource."""
 
+from dataclasses import replace
+
+import pytest
+
 from reconciler.decide.keys import Keys
-from reconciler.decide.records import Phase
+from reconciler.decide.records import Phase, StoreLife
 from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.roles.deleted import forget_deleted
-from reconciler.decide.roles.first_primary import advice_for_first, unprobed
+from reconciler.decide.roles.first_primary import advice_for_first, is_first, unprobed
 from reconciler.decide.roles.tools import instance_roles
+from reconciler.decide.servers.store_life import forget_owner
+from reconciler.decide.snapshot import Stored
 from tests.reconciler.decide.roles_setup import attributes, replicas, report
 
 
@@ -37,3 +43,25 @@ def test_resource_agents_see_no_primary_until_an_admin_has_chosen_one():
     assert instance_roles(scene.snapshot())["pg"]["n1"] == "primary"
     attributes(scene, "n3", {"found-primary-pg": "true"})
     assert instance_roles(scene.snapshot())["pg"] == {"n2": "replica", "n3": "replica"}
+
+
+def test_a_database_is_new_to_a_group_that_an_older_release_has_granted():
+    assert is_first(replicas().own("n1", proven=None).snapshot(), "web")
+
+
+@pytest.mark.parametrize(
+    ("owner", "proven", "mark", "has_run"),
+    [
+        ("n1", {}, "false", True),
+        ("n1", {}, "restored", False),
+        ("n1", {"pg": "digest"}, "restored", True),
+        (None, {"pg": "digest"}, "false", True),
+        (None, {}, "false", False),
+    ],
+)
+def test_a_restore_keeps_whether_the_primary_has_run(owner, proven, mark, has_run):
+    scene = replicas().own(owner, proven=proven)
+    scene.put("attributes", "n2", Attributes(kept={"found-primary-pg": mark}))
+    life = Stored(StoreLife(store_id="new", generation=1), 1, 1)
+    write = forget_owner(replace(scene.snapshot(), store_life=life), Keys("demo"), "web")
+    assert is_first(scene.put("ownerships", "web", write.record).snapshot(), "web") is not has_run

@@ -471,7 +471,7 @@ async def store_is_restored(cluster: SimCluster) -> None:
     cluster.world.state.store_id = FIRST
     await begin(cluster)
     backup = back_up(cluster)
-    expect(cluster.keys.attributes("n1") not in backup, "a backup has no scores")
+    expect(b"master-" not in backup[cluster.keys.attributes("n1")], "a backup has no scores")
     await succeed(cluster, MOVE, to="n3")
     cluster.world.database.scores["n3"] = "100"
     restore(cluster, backup, 50)

@@ -181,6 +181,8 @@ async def _restore_waits_for_the_admin(cluster: SimCluster, saved: dict[str, byt
     restore(cluster, saved, 50)
     await asyncio.sleep(10.0)
     say_restored(cluster)
+    await asyncio.sleep(PAST_THE_BARRIER_S)
+    expect(not cluster.owner("a"), "no server is chosen")
     await until_told(cluster, "a backup taken before the first promotion", within_s=330.0)
 
 
@@ -266,7 +268,43 @@ async def forced_start_of_a_waiting_owner_is_refused(cluster: SimCluster) -> Non
     expect("stop it before" in ended.result, f"the admin is told what to do: {ended.result}")
 
 
+async def found_primary_is_remembered_after_a_stop(cluster: SimCluster) -> None:
+    await _is_found_and_lost(cluster)
+    await succeed(cluster, OperationKind.STOP)
+    cluster.world.cannot_start.clear()
+    cluster.operate(OperationKind.START, "group/a")
+    await reach(cluster, "RRP", "n3", within_s=330.0)
+
+
+async def primary_is_found_in_a_restored_group(cluster: SimCluster) -> None:
+    cluster.world.state.store_id = FIRST
+    resources = await _delete_database(cluster)
+    restore(cluster, back_up(cluster), 50)
+    await asyncio.sleep(10.0)
+    say_restored(cluster)
+    await asyncio.sleep(20.0)
+    runs_already(cluster, "n3")
+    change(cluster, resources=resources)
+    await asyncio.sleep(5.0)
+    cluster.operate(OperationKind.START, "group/a")
+    await _is_kept(cluster)
+
+
+async def owner_is_one_of_two_found_primaries(cluster: SimCluster) -> None:
+    resources = await _delete_database(cluster)
+    await succeed(cluster, OperationKind.START, to="n1")
+    runs_already(cluster, "n1")
+    runs_already(cluster, "n3")
+    change(cluster, resources=resources)
+    await until_told(cluster, "stop the group, and choose")
+    await succeed(cluster, OperationKind.STOP)
+    await _choose(cluster, "n3")
+
+
 STORIES = (
+    (found_primary_is_remembered_after_a_stop, ROLES),
+    (primary_is_found_in_a_restored_group, ROLES),
+    (owner_is_one_of_two_found_primaries, ROLES),
     (one_of_two_found_primaries_crashes, ROLES),
     (found_primary_is_down_at_a_restore, ROLES),
     (found_primary_was_replaced_since_the_backup, ROLES),

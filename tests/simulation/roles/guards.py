@@ -111,7 +111,7 @@ def no_mark_of_a_found_primary(patch: Patch) -> None:
 
 def no_marks_in_a_backup(patch: Patch) -> None:
     """After a restore from before the first promotion, an admin chooses the primary."""
-    patch.setattr("clusterctl.bootstrap.backup.RESTORED", "false")
+    patch.setattr("clusterctl.bootstrap.backup.FROM_BACKUP", "false")
 
 
 def no_wait_for_the_first_probes(patch: Patch) -> None:
