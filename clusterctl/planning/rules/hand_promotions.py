@@ -16,7 +16,7 @@ from specs.spec_set import SpecSet
 
 
 def refuse_forgetting_promotions(change: Change) -> None:
-    """Raise `Failure` (5) if a marked server leaves the group, or the resource is renamed."""
+    """Raise `Failure` (5) if a marked server leaves the group, or a name changes or is reused."""
     proposal, records = change.proposal, change.records
     old, new = _servers(proposal.old), _servers(proposal.new)
     for resource, servers in sorted(old.items()):
@@ -28,6 +28,22 @@ def refuse_forgetting_promotions(change: Change) -> None:
                 )
             if server not in proposal.new.servers or server not in records.sessions:
                 _refuse_unfenced(records, server, resource)  # no agent will stop its instance
+    for resource in sorted(new.keys() - old.keys()):
+        _refuse_used_name(records, resource, proposal.new.resources[resource].spec.group)
+
+
+def _refuse_used_name(records: StoredRecords, resource: str, group: str) -> None:
+    """Raise `Failure` (5) if no server would check for a primary, because the name has run."""
+    owned = records.groups.get(group)
+    if owned is None or owned.left_on:
+        return
+    status = records.group_status.get((owned.owner or "", group))
+    if (owned.proven or {}).get(resource) or (status is not None and resource in status.proven):
+        text = (
+            f"refused: {resource} has run before, so an empty replica could be promoted; stop "
+            "the group, remove the resource, start the primary by hand, and add it under a new name"
+        )
+        raise Failure(text, ExitCode.REFUSED, f"clusterctl stop group/{group}")
 
 
 def _refuse_marked(records: StoredRecords, server: str, resource: str, group: str) -> None:

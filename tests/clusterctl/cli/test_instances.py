@@ -471,3 +471,15 @@ def test_a_server_that_never_joined_can_be_confirmed_for_the_first_promotion(
     cluster.put(KEYS.attributes("n1"), Attributes(kept={"found-primary-pg": "false"}))
     assert cluster.run("fence", "confirm", "n2", "--yes-i-mean", "n2").code == 0
     assert cluster.operations()[0].boot_id == "before-generation-0"
+
+
+@pytest.mark.parametrize("has_run", [True, False])
+def test_a_resource_that_has_run_alone_cannot_get_roles(cluster: FakeCluster, has_run) -> None:
+    cluster.monkeypatch.setattr("clusterctl.client.agent_inquiry.REPLY_TIMEOUT_S", 0.01)
+    cluster.applied()
+    alone = DB.replace("primary-replica", "once")
+    assert cluster.run("apply", "-f", cluster.file("db.yaml", alone)).code == 0
+    stopped = Ownership(group="db", epoch=1, proven={"pg": "digest"} if has_run else {})
+    cluster.put(KEYS.group("db"), stopped)
+    told = cluster.run("apply", "-f", cluster.file("db.yaml", DB))
+    assert (told.code, "pg has run before" in told.err) == (5 if has_run else 0, has_run)
