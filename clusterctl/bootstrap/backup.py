@@ -19,6 +19,7 @@ import secrets
 import tarfile
 import zlib
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -29,7 +30,7 @@ from clusterctl.host.layout import BootstrapError, Layout
 from reconciler import __version__
 from reconciler.config import load_config
 from reconciler.decide.keys import Keys
-from reconciler.decide.records import Identity
+from reconciler.decide.records import GroupStatus, Identity, Ownership
 from reconciler.decide.records.agent_metadata import FOUND_PRIMARY, FROM_BACKUP, Attributes
 from reconciler.decide.records.pair import Spare
 from reconciler.ports.store import KeyValue, Store
@@ -140,9 +141,23 @@ async def collect(store: Store, keys: Keys) -> tuple[int, tuple[KeyValue, ...]]:
     """Return (revision, all keys that belong in a backup). Raises `StoreError`."""
     both = keys.root.removesuffix("/")  # password hashes lie beside the root
     listing = await store.list(both, timeout_s=120.0, page_keys=PAGE_KEYS)
+    items = with_started_resources(keys, listing.items)
     return listing.revision, tuple(
-        item for item in listing.items if belongs(keys, item.key) or is_operational(keys, item)
+        item for item in items if belongs(keys, item.key) or is_operational(keys, item)
     )
+
+
+def with_started_resources(keys: Keys, items: Iterable[KeyValue]) -> list[KeyValue]:
+    """Add what each group's owner has started to the group's record, because no status is saved."""
+    found = {item.key: item for item in items}
+    for item in [one for one in found.values() if one.key.startswith(keys.group(""))]:
+        with suppress(ValidationError):  # a damaged record must not prevent the backup
+            record = Ownership.from_bytes(item.value)
+            status = found.get(keys.group_status(record.owner or "", record.group))
+            if status and (started := GroupStatus.from_bytes(status.value).proven):
+                new = record.model_copy(update={"proven": (record.proven or {}) | started})
+                found[item.key] = replace(item, value=new.to_bytes())
+    return list(found.values())
 
 
 async def save(

@@ -6,15 +6,15 @@ from reconciler.decide.snapshot import Snapshot
 def has_run(snapshot: Snapshot, group: str, resource: str) -> bool:
     """Return whether the cluster has ever started the resource successfully.
 
-    Coordinators of older versions do not record this information. They run no resource with
-    roles, so such a resource is new.
+    Older coordinators do not record this, and a restore drops it. Neither applies to a group that
+    had a primary at the time, so a `primary-replica` resource is new if nothing is recorded.
     """
     owned = snapshot.ownerships.get(group)
     if owned is None:
         return False
     told = snapshot.group_status.get((owned.record.owner or "", group))
     proven, cloned = owned.record.proven, snapshot.specs.cloned.get(group)
-    has_roles = cloned is not None and cloned.promotable == resource
+    has_roles = cloned is not None and cloned.one_primary and cloned.promotable == resource
     if (proven is None and not has_roles) or (proven and proven.get(resource)):
         return True
     return told is not None and resource in told.proven

@@ -10,10 +10,9 @@ from reconciler.decide.actions import Reason, Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.memo import memoized
 from reconciler.decide.records import Cause, CauseCode, Ownership, Phase, Proof, StoreLife, Wanted
-from reconciler.decide.records.agent_metadata import FOUND_PRIMARY, FROM_BACKUP
 from reconciler.decide.servers.membership import any_boot, proven_off, session_of, unreadable
 from reconciler.decide.servers.released import outside_on
-from reconciler.decide.snapshot import Snapshot, resource_digest
+from reconciler.decide.snapshot import Snapshot
 
 COUNTER_BITS = 48
 LAST_GENERATION = (1 << 16) - 1
@@ -183,12 +182,13 @@ def forget_owner(snapshot: Snapshot, keys: Keys, name: str) -> Write | None:
     # A later rename is told by the resources, also by those that the backup does not have.
     proven = stored.record.proven
     proven = dict.fromkeys(since, "") | (proven or {}) if since else proven
+    cloned = snapshot.specs.cloned.get(name)  # `proven` tells whether its first promotion is due
     new = Ownership(
         group=name,
         epoch=floor,
         wanted=Wanted.OFFLINE if left_on else stored.record.wanted,
         left_on=left_on,
-        proven=proven if left_on else _proven_after_restore(snapshot, stored.record),
+        proven=proven if left_on or (cloned and cloned.one_primary) else None,
         stopped_resources=stored.record.stopped_resources,
         on_store_loss=stored.record.on_store_loss,
         proof=Proof.RELEASED,
@@ -199,22 +199,6 @@ def forget_owner(snapshot: Snapshot, keys: Keys, name: str) -> Write | None:
     depends = ((keys.store_life, snapshot.store_life.mod_revision),)
     reason = Reason.of("owner_forgotten", group=name, server=stored.record.owner)
     return Write(keys.group(name), new, stored.mod_revision, reason, depends)
-
-
-def _proven_after_restore(snapshot: Snapshot, record: Ownership) -> dict[str, str] | None:
-    """Return None for "unknown", unless the backup shows that the group's primary has run.
-
-    An owner reports that only in its status, which is not saved, but it also ends the marks.
-    """
-    cloned = snapshot.specs.cloned.get(record.group)
-    if cloned is None or not (resource := cloned.promotable):
-        return None
-    marks = [one.record.kept.get(FOUND_PRIMARY + resource) for one in snapshot.attributes.values()]
-    was_running = record.owner is not None and FROM_BACKUP not in marks
-    if not was_running and not (record.proven or {}).get(resource):
-        return None
-    resources = snapshot.specs.resources_of(record.group)
-    return {name: resource_digest(one) for name, one in resources.items()}
 
 
 def _released_since(snapshot: Snapshot, record: Ownership) -> dict[str, str]:

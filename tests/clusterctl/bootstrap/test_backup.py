@@ -12,7 +12,7 @@ from clusterctl.client.failure import Failure
 from clusterctl.host.layout import BootstrapError
 from clusterctl.views.stored import StoredRecords
 from reconciler.adapters.clock import MonotonicClock
-from reconciler.decide.records import StoreLife
+from reconciler.decide.records import GroupStatus, Ownership, Phase, StoreLife
 from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.ports.store import KeyValue, Put, Transaction
 from tests.clusterctl.bootstrap.backup_setup import KEYS, connection, save
@@ -131,3 +131,16 @@ def test_what_only_a_record_knows_belongs_in_and_who_runs_what_is_asked_again() 
 def test_a_pending_first_promotion_is_the_only_attribute_in_a_backup(value, kept) -> None:
     saved = backup.durable_part(KEYS, KeyValue(KEYS.attributes("n1"), value, 1, 1))
     assert Attributes.from_bytes(saved.value) == Attributes(kept=kept)
+
+
+@pytest.mark.parametrize(("server", "started"), [("n1", {"ip", "pg"}), ("n2", {"ip"})])
+def test_a_backup_records_what_the_owner_has_started(server, started) -> None:
+    owned = Ownership(group="db", epoch=1, owner="n1", proven={"ip": "a"})
+    status = GroupStatus(group="db", server=server, epoch=1, phase=Phase.ONLINE, proven={"pg": "b"})
+    items = [
+        KeyValue(KEYS.group("db"), owned.to_bytes(), 1, 1),
+        KeyValue(KEYS.group("web"), b"damaged", 1, 1),
+        KeyValue(KEYS.group_status(server, "db"), status.to_bytes(), 1, 1),
+    ]
+    saved, *others = backup.with_started_resources(KEYS, items)
+    assert (Ownership.from_bytes(saved.value).proven.keys(), others) == (started, items[1:])

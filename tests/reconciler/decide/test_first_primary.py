@@ -49,19 +49,9 @@ def test_a_database_is_new_to_a_group_that_an_older_release_has_granted():
     assert is_first(replicas().own("n1", proven=None).snapshot(), "web")
 
 
-@pytest.mark.parametrize(
-    ("owner", "proven", "mark", "has_run"),
-    [
-        ("n1", {}, "false", True),
-        ("n1", {}, "restored", False),
-        ("n1", {"pg": "digest"}, "restored", True),
-        (None, {"pg": "digest"}, "false", True),
-        (None, {}, "false", False),
-    ],
-)
-def test_a_restore_keeps_whether_the_primary_has_run(owner, proven, mark, has_run):
-    scene = replicas().own(owner, proven=proven)
-    scene.put("attributes", "n2", Attributes(kept={"found-primary-pg": mark}))
+@pytest.mark.parametrize("has_run", [True, False])
+def test_a_restore_keeps_whether_the_primary_has_run(has_run):
+    scene = replicas().own("n1", proven={"pg" if has_run else "other": "digest"})
     life = Stored(StoreLife(store_id="new", generation=1), 1, 1)
     write = forget_owner(replace(scene.snapshot(), store_life=life), Keys("demo"), "web")
     assert is_first(scene.put("ownerships", "web", write.record).snapshot(), "web") is not has_run

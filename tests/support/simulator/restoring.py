@@ -2,7 +2,7 @@
 
 from contextvars import Context
 
-from clusterctl.bootstrap.backup import belongs, durable_part
+from clusterctl.bootstrap.backup import belongs, durable_part, with_started_resources
 from reconciler.decide.records import Record, StoreLife
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.facts import Restored
@@ -14,7 +14,8 @@ FIRST = "store-1"
 def back_up(cluster: SimCluster) -> dict[str, bytes]:
     """What `clusterctl backup create` would hold now."""
     listing = cluster.world.state.list(cluster.keys.root)
-    kept = (item for item in listing.items if belongs(cluster.keys, item.key))
+    items = with_started_resources(cluster.keys, listing.items)
+    kept = (item for item in items if belongs(cluster.keys, item.key))
     return {item.key: durable_part(cluster.keys, item).value for item in kept}
 
 
