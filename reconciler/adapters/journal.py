@@ -160,9 +160,12 @@ class Journal:
         try:
             if self._path.exists() and self._path.stat().st_size > FILE_LIMIT_BYTES:
                 self._path.replace(self._path.with_suffix(".1.jsonl"))
-            flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND
+            flags = os.O_RDWR | os.O_CREAT | os.O_APPEND
             descriptor = os.open(self._path, flags, 0o600)
             try:
+                size = os.fstat(descriptor).st_size
+                if size and os.pread(descriptor, 1, size - 1) != b"\n":
+                    line = b"\n" + line  # a full disk or a power loss has cut the last line short
                 os.write(descriptor, line)
                 if record.name in LAST_WORDS:
                     os.fsync(descriptor)

@@ -52,6 +52,13 @@ def filed(file: Path) -> list[dict[str, Any]]:
     return [json.loads(line) for line in file.read_text().splitlines()]
 
 
+def test_a_truncated_line_does_not_damage_the_next_event(journal: Journal, file: Path) -> None:
+    file.write_text('{"schema":1,"na')
+    journal.emit("group_online", group="web", epoch=3)
+    _, line = file.read_text().splitlines()
+    assert json.loads(line)["name"] == "group_online"
+
+
 def test_events_are_filed_for_root_only(journal: Journal, file: Path) -> None:
     journal.emit("group_online", group="web", epoch=3)
     (event,) = filed(file)
