@@ -33,7 +33,11 @@ def network(bed: Bed, rng: random.Random) -> Fault:
     server = bed.owner(rng.choice(bed.groups))
     name = rng.choice(("public", "public", "private"))
     own, interface = bed.plan.server(server).addresses[name], plan.INTERFACES[name]
-    flush = ("ip", "address", "flush", "dev", interface, "scope", "global")
+    steps = f"address flush dev {interface} scope global"
+    if name == "public" and len(bed.plan.servers) > 2:
+        # The lab has no stall tolerance, so a longer loss of this network rightly moves the groups.
+        steps += f"\naddress replace {own}/{PREFIX} dev {interface}"
+    flush = ("sh", "-c", 'echo "$1" | ip -batch -', "sh", steps)
     assert bed.on(server, *flush), f"{interface} of {server} can not be flushed"
 
     def heal() -> None:
