@@ -131,7 +131,7 @@ def advice_for_first(snapshot: Snapshot, group: str) -> tuple[str, str] | None:
         advice = f"repair {awaited[0]}, or fence it and give up its data with `{force}`"
         return advice, f"clusterctl describe server/{awaited[0]}"
     if why_admin_chooses(snapshot, group):
-        return "choose the server whose data to keep, and stop any primary on the others", force
+        return "run a primary only on the server whose data to keep, then force the start", force
     online = (server for server in found if standing(snapshot, server) is Standing.ONLINE)
     if drained := [server for server in online if cordon_of(snapshot, server)]:
         return f"{drained[0]} is drained", f"clusterctl undrain {drained[0]}"

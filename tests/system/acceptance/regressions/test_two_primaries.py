@@ -46,12 +46,12 @@ def why() -> str:
     return " ".join(in_process("why", "group/redis")[1].split())
 
 
-def wait_for_replica(lab: LabUnderTest, server: str) -> None:
+def wait_for_role(lab: LabUnderTest, server: str, role: str) -> None:
     def is_reported() -> bool:
         status = lab.records().group_status.get((server, f"redis@{server}"))
-        return bool(status and status.phase == "online" and status.resources[0].role == "replica")
+        return bool(status and status.phase == "online" and status.resources[0].role == role)
 
-    eventually(is_reported, f"{server} runs a replica", WAIT_S)
+    eventually(is_reported, f"{server} runs a {role}", WAIT_S)
 
 
 def test_the_primary_with_data_crashes_beside_an_empty_one(
@@ -64,18 +64,22 @@ def test_the_primary_with_data_crashes_beside_an_empty_one(
     lab.output("n1", "pkill", "-STOP", "redis-server")
     (tmp_path / "redis.yaml").write_text(REDIS.more_specs)
     clusterctl("apply", "-f", str(tmp_path / "redis.yaml"))
-    wait_for_replica(lab, "n3")
+    wait_for_role(lab, "n2", "primary")
     lab.output("n1", "pkill", "-CONT", "redis-server")
     eventually(lambda: "n1 and n2 are primaries" in why(), "both are found", WAIT_S)
 
     lab.output("n2", "pkill", "-KILL", "redis-server")
-    wait_for_replica(lab, "n2")
+    wait_for_role(lab, "n2", "replica")
     assert redis(lab, "n2", "get", "row") == ["kept"]
     assert "--to SERVER --accept-data-loss" in why()
 
     redis(lab, "n1", "shutdown")
-    wait_for_replica(lab, "n1")
-    clusterctl("start", "group/redis", "--to", "n2", "--accept-data-loss")
+    wait_for_role(lab, "n1", "replica")
+    force = ("start", "group/redis", "--to", "n2", "--accept-data-loss")
+    assert "no promotion score" in clusterctl(*force, check=False).stderr
+    redis(lab, "n2", "replicaof", "no", "one")
+    wait_for_role(lab, "n2", "primary")
+    clusterctl(*force)
     assert redis(lab, "n2", "append", "row", "-too") == ["8"]
     eventually(
         lambda: all(redis(lab, server, "get", "row") == ["kept-too"] for server in SERVERS),
