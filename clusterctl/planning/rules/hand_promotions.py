@@ -11,7 +11,7 @@ from reconciler.decide.roles.by_hand import probe_mark, switchover_mark
 from reconciler.decide.roles.first_primary import MAY_HAVE_DATA, found_mark
 from reconciler.decide.roles.unchecked import unchecked_mark
 from reconciler.decide.servers.released import last_boots
-from specs.instances import PRIMARY_REPLICA
+from specs.instances import PRIMARY_REPLICA, instance_name
 from specs.spec_set import SpecSet
 
 
@@ -29,21 +29,26 @@ def refuse_forgetting_promotions(change: Change) -> None:
             if server not in proposal.new.servers or server not in records.sessions:
                 _refuse_unfenced(records, server, resource)  # no agent will stop its instance
     for resource in sorted(new.keys() - old.keys()):
-        _refuse_used_name(records, resource, proposal.new.resources[resource].spec.group)
+        group = proposal.new.resources[resource].spec.group
+        if _may_have_run_without_roles(change, resource, group):
+            text = (
+                f"refused: {resource} may have run without roles, so an empty replica could be "
+                "promoted; stop the group, remove the resource, start a primary by hand on the "
+                "server with the newest data, and add the resource under a new name"
+            )
+            raise Failure(text, ExitCode.REFUSED, f"clusterctl stop group/{group}")
 
 
-def _refuse_used_name(records: StoredRecords, resource: str, group: str) -> None:
-    """Raise `Failure` (5) if no server would check for a primary, because the name has run."""
-    owned = records.groups.get(group)
-    if owned is None or owned.left_on:
-        return
+def _may_have_run_without_roles(change: Change, resource: str, group: str) -> bool:
+    records = change.records
+    if (owned := records.groups.get(group)) is None:
+        return False
+    if resource in change.proposal.old.resources and owned.epoch:
+        return True
+    if any(instance_name(group, one) in records.groups for one in change.proposal.old.servers):
+        return False  # a deleted resource with instances returns, as in a rollback
     status = records.group_status.get((owned.owner or "", group))
-    if (owned.proven or {}).get(resource) or (status is not None and resource in status.proven):
-        text = (
-            f"refused: {resource} has run before, so an empty replica could be promoted; stop "
-            "the group, remove the resource, start the primary by hand, and add it under a new name"
-        )
-        raise Failure(text, ExitCode.REFUSED, f"clusterctl stop group/{group}")
+    return bool((owned.proven or {}).get(resource) or (status and resource in status.proven))
 
 
 def _refuse_marked(records: StoredRecords, server: str, resource: str, group: str) -> None:

@@ -473,13 +473,26 @@ def test_a_server_that_never_joined_can_be_confirmed_for_the_first_promotion(
     assert cluster.operations()[0].boot_id == "before-generation-0"
 
 
-@pytest.mark.parametrize("has_run", [True, False])
-def test_a_resource_that_has_run_alone_cannot_get_roles(cluster: FakeCluster, has_run) -> None:
+@pytest.mark.parametrize(
+    ("is_specified", "groups", "is_refused"),
+    [
+        (True, {"db": {"epoch": 0}}, False),
+        (True, {"db": {"proven": {}}}, True),
+        (True, {"db": {"left_on": "n1", "proven": {"pg": "digest"}}}, True),
+        (False, {"db": {"proven": {}}}, False),
+        (False, {"db": {"proven": {"pg": "digest"}}}, True),
+        (False, {"db": {"proven": {"pg": "digest"}}, "db@n1": {}}, False),
+    ],
+)
+def test_a_resource_that_has_run_alone_cannot_get_roles(
+    cluster: FakeCluster, is_specified, groups, is_refused
+) -> None:
     cluster.monkeypatch.setattr("clusterctl.client.agent_inquiry.REPLY_TIMEOUT_S", 0.01)
     cluster.applied()
-    alone = DB.replace("primary-replica", "once")
-    assert cluster.run("apply", "-f", cluster.file("db.yaml", alone)).code == 0
-    stopped = Ownership(group="db", epoch=1, proven={"pg": "digest"} if has_run else {})
-    cluster.put(KEYS.group("db"), stopped)
+    if is_specified:
+        alone = DB.replace("primary-replica", "once")
+        assert cluster.run("apply", "-f", cluster.file("db.yaml", alone)).code == 0
+    for name, fields in groups.items():
+        cluster.put(KEYS.group(name), Ownership(**{"group": name, "epoch": 1, **fields}))
     told = cluster.run("apply", "-f", cluster.file("db.yaml", DB))
-    assert (told.code, "pg has run before" in told.err) == (5 if has_run else 0, has_run)
+    assert (told.code, "without roles" in told.err) == (5 if is_refused else 0, is_refused)
