@@ -44,6 +44,11 @@ def open_etcd(settings: Settings, clock: Clock, patience_s: float = 0.0) -> Stor
         raise Failure(f"--endpoints: {error}", ExitCode.USAGE) from None
 
 
+def _open_for_command(settings: Settings, clock: Clock) -> Store:
+    """Give each request the whole `--timeout`. The shorter defaults suit agents, which retry."""
+    return open_etcd(settings, clock, settings.timeout_s)
+
+
 def discover_types() -> "TypeCatalogue":
     """Return the installed resource, monitor and fence types, each imported on first use."""
     from reconciler.plugin import Registry
@@ -59,7 +64,7 @@ class CliContext:
     """
 
     choice: Choice = field(default_factory=Choice)
-    open_store: StoreFactory = open_etcd
+    open_store: StoreFactory = _open_for_command
     clock: Clock = field(default_factory=MonotonicClock)
     types: Callable[[], "TypeCatalogue"] = discover_types
     no_color: bool = False

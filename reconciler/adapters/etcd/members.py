@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from urllib.parse import urlsplit
 
@@ -48,8 +49,14 @@ class Members:
             return await self._ask_all(timeout_s / 2)
         if asyncio.get_running_loop().time() < self._learn_at:
             return await self._ask_all(timeout_s)
-        found, _ = await asyncio.gather(self._ask_all(timeout_s), self._learn(timeout_s))
+        found, _ = await asyncio.gather(self._ask_all(timeout_s), self._refresh(timeout_s))
         return found
+
+    async def _refresh(self, timeout_s: float) -> None:
+        # The client's minimum timeout must not delay the report of a lost quorum.
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                await self._learn(timeout_s)
 
     async def _learn(self, timeout_s: float) -> None:
         async def send(wire: Wire, budget_s: float) -> tuple[Member, ...]:

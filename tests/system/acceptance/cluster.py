@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import re
 import subprocess
 import sys
@@ -88,6 +89,7 @@ class Cluster:
         done = subprocess.run(
             [sys.executable, "-c", _RUN_EACH, json.dumps(lines)],
             cwd=self.source,
+            env={**os.environ, "CLUSTERCTL_TIMEOUT": "15s"},  # another lab shares the machine
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,

@@ -1,4 +1,4 @@
-"""Commands that run on a server outlast a time in which the store answers nothing."""
+"""Commands outlast a time in which the store answers nothing."""
 
 import asyncio
 import signal
@@ -19,12 +19,14 @@ from clusterctl.bootstrap import (
     upkeep,
 )
 from clusterctl.cli.commands.cluster import _token, _TokenRequest
+from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.failure import Failure
+from clusterctl.client.settings import Settings, Tls
 from clusterctl.host.facts import Facts
 from clusterctl.host.layout import BootstrapError, Layout
 from reconciler.adapters.etcd.admin import EtcdAdmin
 from reconciler.ports.store import Indeterminate
-from tests.support.lab.etcd_cluster import OWN_RELEASE, _free_ports
+from tests.support.lab.etcd_cluster import OWN_RELEASE, EtcdCluster, _free_ports
 
 pytestmark = pytest.mark.integration
 
@@ -94,3 +96,36 @@ async def test_an_election_fails_no_command_and_replaces_no_member(
             etcd.kill()
     assert tokens.decode(second).cluster == "demo"
     assert (has_joined, refreshed.problems, seen.servers) == (True, [], ("n1",))
+
+
+@pytest.fixture
+async def member_and_store(tmp_path):
+    """The only member of a store, and the client of a command with `--timeout 10m`."""
+    OWN_RELEASE.require()
+    etcd = EtcdCluster.start(tmp_path, size=1)
+    try:
+        await etcd.ready()
+        tls = Tls(etcd.admin.ca, etcd.admin.cert, etcd.admin.key)
+        cli = CliContext(fixed=Settings("demo", tuple(etcd.endpoints), tls, 600.0))
+        async with connected(cli) as connection:
+            yield etcd.members[0], connection.store
+    finally:
+        etcd.stop()
+
+
+async def test_the_timeout_option_applies_to_requests_after_the_first(member_and_store) -> None:
+    member, store = member_and_store
+    member.freeze()
+    asyncio.get_running_loop().call_later(SILENCE_S, member.thaw)
+    found, granted = await asyncio.gather(store.get("/none"), store.grant(60))
+    assert (found, granted.ttl_s) == (None, 60)
+
+
+async def test_a_long_timeout_does_not_delay_the_report_of_a_lost_member(
+    member_and_store, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("reconciler.adapters.etcd.members._REFRESH_S", 0.0)
+    member, store = member_and_store
+    await store.members()
+    member.freeze()
+    assert [one.reachable for one in await asyncio.wait_for(store.members(), 60)] == [False]
