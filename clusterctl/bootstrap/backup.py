@@ -19,7 +19,6 @@ import secrets
 import tarfile
 import zlib
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -30,8 +29,7 @@ from clusterctl.host.layout import BootstrapError, Layout
 from reconciler import __version__
 from reconciler.config import load_config
 from reconciler.decide.keys import Keys
-from reconciler.decide.records import GroupStatus, Identity, Ownership
-from reconciler.decide.records.agent_metadata import FOUND_PRIMARY, FROM_BACKUP, Attributes
+from reconciler.decide.records import Identity
 from reconciler.decide.records.pair import Spare
 from reconciler.ports.store import KeyValue, Store
 from reconciler.repository import SpecRepository
@@ -103,14 +101,13 @@ def belongs(keys: Keys, key: str) -> bool:
     records are kept nevertheless, because only they show that a mirror has been in use and which
     operator consents were already used. So is what tells whose fence device is whose, because a
     server may have to be fenced before its neighbours have reported again. So are the mirrors'
-    checkpoints, which reveal a server that returns from an older snapshot. So is the fact that a
-    first promotion was pending, because the replicas may still be empty.
+    checkpoints, which reveal a server that returns from an older snapshot.
     """
     path = keys.parse(key)
     return (
         path[0] == "spec"
         or path[:2] in (("run", "groups"), ("run", "mirrors"), ("run", "consents"))
-        or path[:2] in (("run", "identities"), ("run", "attributes"))
+        or path[:2] == ("run", "identities")
         or path in (("run", "store"), ("run", "spare"))
         or is_checkpoints(keys, key)
         or path[0] == "config"
@@ -141,23 +138,9 @@ async def collect(store: Store, keys: Keys) -> tuple[int, tuple[KeyValue, ...]]:
     """Return (revision, all keys that belong in a backup). Raises `StoreError`."""
     both = keys.root.removesuffix("/")  # password hashes lie beside the root
     listing = await store.list(both, timeout_s=120.0, page_keys=PAGE_KEYS)
-    items = with_started_resources(keys, listing.items)
     return listing.revision, tuple(
-        item for item in items if belongs(keys, item.key) or is_operational(keys, item)
+        item for item in listing.items if belongs(keys, item.key) or is_operational(keys, item)
     )
-
-
-def with_started_resources(keys: Keys, items: Iterable[KeyValue]) -> list[KeyValue]:
-    """Add what each group's owner has started to the group's record, because no status is saved."""
-    found = {item.key: item for item in items}
-    for item in [one for one in found.values() if one.key.startswith(keys.group(""))]:
-        with suppress(ValidationError):  # a damaged record must not prevent the backup
-            record = Ownership.from_bytes(item.value)
-            status = found.get(keys.group_status(record.owner or "", record.group))
-            if status and (started := GroupStatus.from_bytes(status.value).proven):
-                new = record.model_copy(update={"proven": (record.proven or {}) | started})
-                found[item.key] = replace(item, value=new.to_bytes())
-    return list(found.values())
 
 
 async def save(
@@ -210,8 +193,7 @@ async def save(
 def durable_part(keys: Keys, item: KeyValue) -> KeyValue:
     """Remove the parts of a record that hold only for the store that is saved.
 
-    Those are a pair's spare member, the boots of a machine, which may be replaced later, and the
-    attributes of resource agents.
+    Those are a pair's spare member, and the boots of a machine, which may be replaced later.
     """
     try:
         if item.key == keys.spare:
@@ -220,19 +202,9 @@ def durable_part(keys: Keys, item: KeyValue) -> KeyValue:
             known = Identity.from_bytes(item.value)
             wiring = Identity(server=known.server, uuid=known.uuid, devices=known.devices)
             return replace(item, value=wiring.to_bytes())
-        if item.key.startswith(keys.attributes("")):
-            return replace(item, value=Attributes(kept=_pending_promotions(item)).to_bytes())
     except ValidationError:
         return item
     return item
-
-
-def _pending_promotions(item: KeyValue) -> dict[str, str]:
-    try:
-        names = Attributes.from_bytes(item.value).kept
-    except ValidationError:
-        return {}  # a restore must not bring the damage back
-    return {name: FROM_BACKUP for name in names if name.startswith(FOUND_PRIMARY)}
 
 
 def _without_password(keys: Keys, item: KeyValue) -> KeyValue:

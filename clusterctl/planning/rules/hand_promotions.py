@@ -8,8 +8,9 @@ from clusterctl.client.failure import Failure
 from clusterctl.planning.rules.rule import Change
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.roles.by_hand import probe_mark, switchover_mark
-from reconciler.decide.roles.first_primary import MAY_HAVE_DATA, found_mark
+from reconciler.decide.roles.first_primary import FOUND, found_mark
 from reconciler.decide.roles.unchecked import unchecked_mark
+from reconciler.decide.servers.first_start import awaits_promotion
 from reconciler.decide.servers.released import last_boots
 from specs.instances import PRIMARY_REPLICA, instance_name
 from specs.spec_set import SpecSet
@@ -21,6 +22,8 @@ def refuse_forgetting_promotions(change: Change) -> None:
     old, new = _servers(proposal.old), _servers(proposal.new)
     for resource, servers in sorted(old.items()):
         is_deleted = resource not in new and new.keys() <= old.keys()
+        if not is_deleted:
+            _refuse_restored(change, resource)
         for server in sorted(servers - new.get(resource, set())):
             if not is_deleted:
                 _refuse_marked(
@@ -40,20 +43,37 @@ def refuse_forgetting_promotions(change: Change) -> None:
 
 
 def _may_have_run_without_roles(change: Change, resource: str, group: str) -> bool:
-    records = change.records
+    records, old = change.records, change.proposal.old
+    before = old.resources.get(resource)
+    if before and (former := records.groups.get(before.spec.group)) and former.epoch:
+        return True
     if (owned := records.groups.get(group)) is None:
         return False
-    if resource in change.proposal.old.resources and owned.epoch:
-        return True
-    if any(instance_name(group, one) in records.groups for one in change.proposal.old.servers):
+    had_instances = any(instance_name(group, one) in records.groups for one in old.servers)
+    if had_instances and not owned.owner:
         return False  # a deleted resource with instances returns, as in a rollback
     status = records.group_status.get((owned.owner or "", group))
     return bool((owned.proven or {}).get(resource) or (status and resource in status.proven))
 
 
+def _refuse_restored(change: Change, resource: str) -> None:
+    """Raise `Failure` (5) if a rename would drop the mark that makes an admin choose."""
+    group = change.proposal.old.resources[resource].spec.group
+    new, owned = change.proposal.new.resources.get(resource), change.records.groups.get(group)
+    if owned is None or (new is not None and new.spec.group == group):
+        return
+    status = change.records.group_status.get((owned.owner or "", group))
+    if awaits_promotion(owned, status, resource):
+        text = (
+            f"refused: the restored store does not know the last primary of {resource}; keep its "
+            f"name and its group until group {group} has started"
+        )
+        raise Failure(text, ExitCode.REFUSED, f"clusterctl why group/{group}")
+
+
 def _refuse_marked(records: StoredRecords, server: str, resource: str, group: str) -> None:
     attributes = records.attributes.get(server)
-    if attributes is not None and attributes.kept.get(found_mark(resource)) in MAY_HAVE_DATA:
+    if attributes is not None and attributes.kept.get(found_mark(resource)) == FOUND:
         text = (
             f"refused: {server} may have the only data of {resource}; keep its name and its "
             f"servers until group {group} has started"

@@ -40,6 +40,7 @@ from reconciler.decide.roles.instances import has_one_primary
 from reconciler.decide.servers.agent_hold import plan_own_hold
 from reconciler.decide.servers.cluster_stop import is_cluster_stopped
 from reconciler.decide.servers.expiry import STOP, broken_terms
+from reconciler.decide.servers.first_start import proven_digests
 from reconciler.decide.servers.membership import (
     hears_majority,
     named_in_slot,
@@ -358,7 +359,7 @@ def _want_owned(
 
     The result includes the group's history, such as which resources have started before.
     """
-    proven = None if record.proven is None else frozenset(record.proven.values())
+    proven = proven_digests(snapshot, record)
     want = _do_owned(snapshot, group, record, local)
     cleared = _cleared(snapshot).get(f"group/{plain_name(group)}", "")
     adopts = bool(record.adopting)

@@ -12,6 +12,7 @@ from reconciler.decide.maintenance.rolling import plan_rolling
 from reconciler.decide.maintenance.way_back import end_of_drains, plan_returns
 from reconciler.decide.records.maintenance import CLUSTER, ProcedureKind
 from reconciler.decide.roles.deleted import forget_deleted
+from reconciler.decide.roles.restored import record_promotions
 from reconciler.decide.roles.unchecked import plan_marks
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import date_and_time
@@ -57,6 +58,7 @@ def _steps(snapshot: Snapshot, keys: Keys, barrier: str | None) -> Iterator[list
     yield from end_of_drains(snapshot, keys)
     yield from plan_returns(snapshot, keys, barrier)
     yield from ([write] for write in forget_deleted(snapshot, keys))
+    yield from ([write] for write in record_promotions(snapshot, keys))
     yield from ([write] for write in end_of_jobs(snapshot, keys))
 
 

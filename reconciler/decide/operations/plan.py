@@ -299,7 +299,8 @@ def _needless_result(
         return False, Advice(text, f"clusterctl start group/{name}")
     if operation.kind is OperationKind.START and runs(snapshot, name) and not stopping:
         is_repeated = record is not None and record.is_forced and owner == operation.forced
-        if operation.forced and not is_repeated and is_first(snapshot, name):
+        is_unmet = owner != operation.forced or is_first(snapshot, name)
+        if operation.forced and not is_repeated and is_unmet:
             text = f"group {name} is owned by {owner}; stop it before you force its start"
             return False, Advice(text, f"clusterctl stop group/{name}")
         return True, f"group {name} is already owned by {owner}"

@@ -56,6 +56,7 @@ from reconciler.decide.roles.instances import (
 )
 from reconciler.decide.roles.unchecked import has_crashed, lasting, may_be_given_up, unchecked_words
 from reconciler.decide.servers.expiry import granted_terms
+from reconciler.decide.servers.first_start import FROM_BACKUP
 from reconciler.decide.servers.membership import (
     Standing,
     session_of,
@@ -573,6 +574,8 @@ def proven_resources(snapshot: Snapshot, record: Ownership) -> dict[str, str] | 
     up = (r.name for r in seen if r.state == "active" and r.name in specified)
     found = {name: resource_digest(specified[name]) for name in up} | status.proven
     known = {**(record.proven or {}), **found}
+    if is_rebooted or record.epoch <= first_epoch(snapshot):  # the report may predate a restore
+        known |= {name: old for name, old in (record.proven or {}).items() if old == FROM_BACKUP}
     return {name: digest for name, digest in known.items() if name in specified}
 
 

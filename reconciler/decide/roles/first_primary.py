@@ -5,18 +5,19 @@ run the primary, each server therefore stores whether its monitor has found one.
 report, that mark outlasts a restart of the instance or of its server.
 """
 
-from reconciler.decide.records.agent_metadata import FOUND_PRIMARY, FROM_BACKUP
+from reconciler.decide.records.agent_metadata import FOUND_PRIMARY
 from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles import instances
 from reconciler.decide.roles.by_hand import may_be_primary
 from reconciler.decide.roles.election import forced_start
 from reconciler.decide.servers.drain import cordon_of
-from reconciler.decide.servers.first_start import has_run
+from reconciler.decide.servers.first_start import FROM_BACKUP, has_run
 from reconciler.decide.servers.membership import Standing, standing
+from reconciler.decide.servers.store_life import generation
 from reconciler.decide.snapshot import Snapshot
 
 FOUND, NOT_FOUND = "true", "false"
-MAY_HAVE_DATA = (FOUND, FROM_BACKUP)
+_RESTORED = "the restored store does not know which server was the last primary"
 
 
 def found_mark(resource: str) -> str:
@@ -24,7 +25,7 @@ def found_mark(resource: str) -> str:
 
 
 def is_first(snapshot: Snapshot, group: str) -> bool:
-    """Return whether the group has one primary, which the cluster has never run."""
+    """Return whether the group has one primary, which has not run under this store."""
     if not instances.has_one_primary(snapshot, group):
         return False
     return not has_run(snapshot, group, snapshot.specs.cloned[group].promotable)
@@ -37,9 +38,9 @@ def _marks(snapshot: Snapshot, group: str) -> dict[str, str]:
 
 
 def found_on(snapshot: Snapshot, group: str) -> list[str]:
-    """Return the servers that may have found a primary, whether it still runs or not."""
+    """Return the servers that have found a primary, whether it still runs or not."""
     marks = _marks(snapshot, group) if is_first(snapshot, group) else {}
-    return [server for server, value in marks.items() if value in MAY_HAVE_DATA]
+    return [server for server, value in marks.items() if value == FOUND]
 
 
 def why_admin_chooses(snapshot: Snapshot, group: str) -> str | None:
@@ -47,12 +48,28 @@ def why_admin_chooses(snapshot: Snapshot, group: str) -> str | None:
 
     The last primary left running proves nothing: the one with the data may have crashed.
     """
-    found = found_on(snapshot, group)
-    if found and FROM_BACKUP in _marks(snapshot, group).values():
-        return "the store was restored from a backup taken before the first promotion"
-    if len(found) > 1:
+    if _is_primary_forgotten(snapshot, group):
+        return _RESTORED
+    if len(found := found_on(snapshot, group)) > 1:
         return f"{' and '.join(found)} were primaries before the cluster managed them"
     return None
+
+
+def _is_primary_forgotten(snapshot: Snapshot, group: str) -> bool:
+    if not is_first(snapshot, group):
+        return False
+    stored, resource = snapshot.ownerships.get(group), snapshot.specs.cloned[group].promotable
+    if stored and (stored.record.proven or {}).get(resource) == FROM_BACKUP:
+        return True
+    return _may_predate_restore(snapshot, group) and not unprobed(snapshot, group)
+
+
+def _may_predate_restore(snapshot: Snapshot, group: str) -> bool:
+    """Return whether a resource that seems new may have had a primary that a restore has stopped.
+
+    It may be missing from the backup, or have been deleted since.
+    """
+    return generation(snapshot) > 0 and not found_on(snapshot, group)
 
 
 def awaits_choice(snapshot: Snapshot, group: str) -> bool:
@@ -76,7 +93,7 @@ def due_marks(snapshot: Snapshot, group: str, *, has_found: bool) -> dict[str, s
     marks, value = _marks(snapshot, group), FOUND if has_found else NOT_FOUND
     if not is_first(snapshot, group):
         return dict.fromkeys(marks)
-    return {} if marks.get(snapshot.me) in (*MAY_HAVE_DATA, value) else {snapshot.me: value}
+    return {} if marks.get(snapshot.me) in (FOUND, value) else {snapshot.me: value}
 
 
 def needs_probe(snapshot: Snapshot, group: str) -> bool:
@@ -121,7 +138,9 @@ def why_not_first(snapshot: Snapshot, group: str, server: str, *, is_forced: boo
         if not is_forced or may_be_primary(snapshot, group, other):
             return f"{other} was the primary before the cluster managed it"
     awaited = (name for name in unprobed(snapshot, group, is_forced=is_forced) if name != server)
-    return next((f"{name} has not checked whether it runs a primary" for name in awaited), None)
+    if silent := next(awaited, None):
+        return f"{silent} has not checked whether it runs a primary"
+    return _RESTORED if not is_forced and _may_predate_restore(snapshot, group) else None
 
 
 def advice_for_first(snapshot: Snapshot, group: str) -> tuple[str, str] | None:
@@ -130,6 +149,8 @@ def advice_for_first(snapshot: Snapshot, group: str) -> tuple[str, str] | None:
     if awaited := unprobed(snapshot, group, is_forced=True):
         advice = f"repair {awaited[0]}, or fence it and give up its data with `{force}`"
         return advice, f"clusterctl describe server/{awaited[0]}"
+    if _is_primary_forgotten(snapshot, group):
+        return "force the start on the last primary's server, or where the data is newest", force
     if why_admin_chooses(snapshot, group):
         return "run a primary only on the server whose data to keep, then force the start", force
     online = (server for server in found if standing(snapshot, server) is Standing.ONLINE)

@@ -10,9 +10,10 @@ from reconciler.decide.actions import Reason, Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.memo import memoized
 from reconciler.decide.records import Cause, CauseCode, Ownership, Phase, Proof, StoreLife, Wanted
+from reconciler.decide.servers.first_start import FROM_BACKUP
 from reconciler.decide.servers.membership import any_boot, proven_off, session_of, unreadable
 from reconciler.decide.servers.released import outside_on
-from reconciler.decide.snapshot import Snapshot
+from reconciler.decide.snapshot import Snapshot, resource_digest
 
 COUNTER_BITS = 48
 LAST_GENERATION = (1 << 16) - 1
@@ -117,7 +118,8 @@ def plan_store(snapshot: Snapshot, keys: Keys) -> Write | None:
     """Return the coordinator's write to the record that identifies the store.
 
     The record is created once. Servers that surely run nothing from before the restore are removed
-    from its list, but only after the releases that they remember have a record again.
+    from its list, but only after the releases that they remember, and all groups with a
+    primary, have a record.
     """
     life = snapshot.store_life
     if life is None:
@@ -129,6 +131,8 @@ def plan_store(snapshot: Snapshot, keys: Keys) -> Write | None:
     if not life.record.doubted:
         return None
     if (missing := _missing_release(snapshot, keys, life.mod_revision)) is not None:
+        return missing
+    if (missing := _missing_database(snapshot, keys, life.mod_revision)) is not None:
         return missing
     depends: list[tuple[str, int]] = []
     cleared = []
@@ -168,6 +172,32 @@ def _missing_release(snapshot: Snapshot, keys: Keys, life_revision: int) -> Writ
     return None
 
 
+def _missing_database(snapshot: Snapshot, keys: Keys, life_revision: int) -> Write | None:
+    """Return the write that gives a group with a primary a record for `forget_owner` to mark."""
+    for name, cloned in sorted(snapshot.specs.cloned.items()):
+        is_missing = cloned.one_primary and name not in snapshot.ownerships
+        if is_missing and unreadable(snapshot, keys.group(name)) is None:
+            is_manual = snapshot.specs.groups[name].spec.startup == "manual"
+            wanted = Wanted.OFFLINE if is_manual else Wanted.ONLINE
+            new = Ownership(group=name, epoch=0, wanted=wanted, **Cause(RESTORED).fields())
+            return Write(keys.group(name), new, 0, None, ((keys.store_life, life_revision),))
+    return None
+
+
+def _unknown_primary(snapshot: Snapshot, group: str) -> dict[str, str] | None:
+    """Return the `Ownership.proven` that leaves the choice of the next primary to an admin.
+
+    Resource agents keep in attributes which replicas are stale, and a backup has no attributes.
+    The other resources count as started, as in a group without a primary, which gets None.
+    """
+    cloned = snapshot.specs.cloned.get(group)
+    if cloned is None or not cloned.one_primary:
+        return None
+    resources = snapshot.specs.resources_of(group)
+    digests = {name: resource_digest(resource) for name, resource in resources.items()}
+    return digests | {cloned.promotable: FROM_BACKUP}
+
+
 def forget_owner(snapshot: Snapshot, keys: Keys, name: str) -> Write | None:
     """Return the write that clears a group's owner recorded before the store was restored.
 
@@ -182,13 +212,12 @@ def forget_owner(snapshot: Snapshot, keys: Keys, name: str) -> Write | None:
     # A later rename is told by the resources, also by those that the backup does not have.
     proven = stored.record.proven
     proven = dict.fromkeys(since, "") | (proven or {}) if since else proven
-    cloned = snapshot.specs.cloned.get(name)  # `proven` tells whether its first promotion is due
     new = Ownership(
         group=name,
         epoch=floor,
         wanted=Wanted.OFFLINE if left_on else stored.record.wanted,
         left_on=left_on,
-        proven=proven if left_on or (cloned and cloned.one_primary) else None,
+        proven=proven if left_on else _unknown_primary(snapshot, name),
         stopped_resources=stored.record.stopped_resources,
         on_store_loss=stored.record.on_store_loss,
         proof=Proof.RELEASED,

@@ -12,9 +12,8 @@ from clusterctl.client.failure import Failure
 from clusterctl.host.layout import BootstrapError
 from clusterctl.views.stored import StoredRecords
 from reconciler.adapters.clock import MonotonicClock
-from reconciler.decide.records import GroupStatus, Ownership, Phase, StoreLife
-from reconciler.decide.records.agent_metadata import Attributes
-from reconciler.ports.store import KeyValue, Put, Transaction
+from reconciler.decide.records import StoreLife
+from reconciler.ports.store import Put, Transaction
 from tests.clusterctl.bootstrap.backup_setup import KEYS, connection, save
 from tests.support.memory_store import MemoryState, MemoryStore
 
@@ -118,29 +117,3 @@ def test_what_only_a_record_knows_belongs_in_and_who_runs_what_is_asked_again() 
     assert all(backup.belongs(KEYS, key) for key in wanted)
     others = [KEYS.session("n1"), KEYS.release("web"), KEYS.fence("n1"), KEYS.hold("n1")]
     assert not any(backup.belongs(KEYS, key) for key in others)
-
-
-@pytest.mark.parametrize(
-    ("value", "kept"),
-    [
-        (b'{"kept": {"found-primary-pg": "true"}}', {"found-primary-pg": "restored"}),
-        (b'{"kept": {"master-pg": "1001"}, "passing": {"lsn": "7"}, "boot_id": "b"}', {}),
-        (b"damaged", {}),
-    ],
-)
-def test_a_pending_first_promotion_is_the_only_attribute_in_a_backup(value, kept) -> None:
-    saved = backup.durable_part(KEYS, KeyValue(KEYS.attributes("n1"), value, 1, 1))
-    assert Attributes.from_bytes(saved.value) == Attributes(kept=kept)
-
-
-@pytest.mark.parametrize(("server", "started"), [("n1", {"ip", "pg"}), ("n2", {"ip"})])
-def test_a_backup_records_what_the_owner_has_started(server, started) -> None:
-    owned = Ownership(group="db", epoch=1, owner="n1", proven={"ip": "a"})
-    status = GroupStatus(group="db", server=server, epoch=1, phase=Phase.ONLINE, proven={"pg": "b"})
-    items = [
-        KeyValue(KEYS.group("db"), owned.to_bytes(), 1, 1),
-        KeyValue(KEYS.group("web"), b"damaged", 1, 1),
-        KeyValue(KEYS.group_status(server, "db"), status.to_bytes(), 1, 1),
-    ]
-    saved, *others = backup.with_started_resources(KEYS, items)
-    assert (Ownership.from_bytes(saved.value).proven.keys(), others) == (started, items[1:])

@@ -482,6 +482,7 @@ def test_a_server_that_never_joined_can_be_confirmed_for_the_first_promotion(
         (False, {"db": {"proven": {}}}, False),
         (False, {"db": {"proven": {"pg": "digest"}}}, True),
         (False, {"db": {"proven": {"pg": "digest"}}, "db@n1": {}}, False),
+        (False, {"db": {"owner": "n1", "proven": {"pg": "digest"}}, "db@n1": {}}, True),
     ],
 )
 def test_a_resource_that_has_run_alone_cannot_get_roles(
@@ -496,3 +497,25 @@ def test_a_resource_that_has_run_alone_cannot_get_roles(
         cluster.put(KEYS.group(name), Ownership(**{"group": name, "epoch": 1, **fields}))
     told = cluster.run("apply", "-f", cluster.file("db.yaml", DB))
     assert (told.code, "without roles" in told.err) == (5 if is_refused else 0, is_refused)
+
+
+@pytest.mark.parametrize(
+    ("runs", "digest", "name", "refusal"),
+    [
+        ("once", "digest", "db", "without roles"),
+        ("primary-replica", "restored", "db", "last primary"),
+        ("primary-replica", "restored", "pg", "last primary"),
+    ],
+)
+def test_a_rename_does_not_leave_the_first_primary_to_the_scores(
+    cluster: FakeCluster, runs, digest, name, refusal
+) -> None:
+    cluster.monkeypatch.setattr("clusterctl.client.agent_inquiry.REPLY_TIMEOUT_S", 0.01)
+    specs = DB.replace("pgsqlms", "redis")
+    before = cluster.file("db.yaml", specs.replace("primary-replica", runs))
+    assert cluster.applied().run("apply", "-f", before, "--source", "db").code == 0
+    stopped = Ownership(group="db", epoch=1, wanted="offline", proven={"pg": digest})
+    cluster.put(KEYS.group("db"), stopped)
+    after = cluster.file("db.yaml", specs.replace(f": {name}", ": renamed"))
+    told = cluster.run("apply", "-f", after, "--source", "db", "--prune", "--yes")
+    assert (told.code, refusal in told.err) == (5, True), told.err

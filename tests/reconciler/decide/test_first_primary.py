@@ -1,18 +1,25 @@
 """The advice for a first promotion that waits, and the marks of a deleted resource."""
 
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
 from reconciler.decide.keys import Keys
-from reconciler.decide.records import Phase, StoreLife
+from reconciler.decide.records import OperationKind, OperationPhase, Phase, StoreLife
 from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.roles.deleted import forget_deleted
-from reconciler.decide.roles.first_primary import advice_for_first, is_first, unprobed
+from reconciler.decide.roles.first_primary import (
+    advice_for_first,
+    awaits_choice,
+    is_first,
+    unprobed,
+)
 from reconciler.decide.roles.tools import instance_roles
-from reconciler.decide.servers.store_life import forget_owner
+from reconciler.decide.servers.store_life import forget_owner, plan_store
 from reconciler.decide.snapshot import Stored
-from tests.reconciler.decide.roles_setup import attributes, replicas, report
+from tests.reconciler.decide.roles_setup import attributes, primary_on, replicas, report
+from tests.support.decide.build import result
 
 
 def test_the_advice_names_the_server_that_holds_up_the_promotion():
@@ -49,9 +56,23 @@ def test_a_database_is_new_to_a_group_that_an_older_release_has_granted():
     assert is_first(replicas().own("n1", proven=None).snapshot(), "web")
 
 
-@pytest.mark.parametrize("has_run", [True, False])
-def test_a_restore_keeps_whether_the_primary_has_run(has_run):
-    scene = replicas().own("n1", proven={"pg" if has_run else "other": "digest"})
-    life = Stored(StoreLife(store_id="new", generation=1), 1, 1)
-    write = forget_owner(replace(scene.snapshot(), store_life=life), Keys("demo"), "web")
-    assert is_first(scene.put("ownerships", "web", write.record).snapshot(), "web") is not has_run
+@pytest.mark.parametrize("proven", [None, {}, {"pg": "digest"}, "no record"])
+def test_an_admin_chooses_after_a_restore_whatever_the_backup_says(proven):
+    scene = replicas() if proven == "no record" else replicas().own("n1", proven=proven)
+    life = Stored(StoreLife(store_id="new", generation=1, doubted=("n1",)), 1, 1)
+    for step in (plan_store, partial(forget_owner, name="web")):
+        write = step(replace(scene.snapshot(), store_life=life), Keys("demo"))
+        if write is not None and write.key == Keys("demo").group("web"):
+            scene.put("ownerships", "web", write.record)
+    assert awaits_choice(scene.snapshot(), "web")
+
+
+@pytest.mark.parametrize(
+    ("to", "phase", "text"),
+    [("n1", OperationPhase.DONE, "already owned"), ("n2", OperationPhase.FAILED, "stop it before")],
+)
+def test_a_forced_start_succeeds_only_on_the_chosen_server(to, phase, text):
+    scene = primary_on("n1").own("n1", proven={"pg": "digest"})
+    scene.operation(OperationKind.START, "group/web", to=to, accepts_data_loss=True)
+    ended, said = result(scene.decide())
+    assert (ended, text in said) == (phase, True), said

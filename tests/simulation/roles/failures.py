@@ -467,18 +467,25 @@ async def all_lose_power_and_the_primary_stays_off(cluster: SimCluster) -> None:
 
 
 async def store_is_restored(cluster: SimCluster) -> None:
-    """The backup names n1, but n3 is the primary. No score of the backup counts."""
+    """The backup names n1, but n3 is the primary. Afterwards, n2 has the highest score."""
     cluster.world.state.store_id = FIRST
     await begin(cluster)
     backup = back_up(cluster)
-    expect(b"master-" not in backup[cluster.keys.attributes("n1")], "a backup has no scores")
+    expect(cluster.keys.attributes("n1") not in backup, "a backup has no scores")
     await succeed(cluster, MOVE, to="n3")
-    cluster.world.database.scores["n3"] = "100"
+    cluster.world.database.scores["n2"] = "100"
     restore(cluster, backup, 50)
     await stays(cluster, lambda: roles(cluster), "every role", 10.0)
     say_restored(cluster)
-    await until(cluster, lambda: ownership(cluster).epoch > 2, "a grant of the new generation")
+    await reach(cluster, "RRR", None)
+    await stays(cluster, lambda: "P" in roles(cluster), "a primary", 130.0)
+    cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
     await reach(cluster, "RRP", "n3")
+    await asyncio.sleep(5.0)
+    for is_on in (False, True):
+        for server in cluster.names:
+            cluster.set_power(server, is_on)
+    await until(cluster, lambda: "P" in roles(cluster), "a cold start without an admin")
 
 
 STORIES = (

@@ -183,7 +183,7 @@ async def _restore_waits_for_the_admin(cluster: SimCluster, saved: dict[str, byt
     say_restored(cluster)
     await asyncio.sleep(PAST_THE_BARRIER_S)
     expect(not cluster.owner("a"), "no server is chosen")
-    await until_told(cluster, "a backup taken before the first promotion", within_s=330.0)
+    await until_told(cluster, "which server was the last primary", within_s=330.0)
 
 
 async def found_primary_is_down_at_a_restore(cluster: SimCluster) -> None:

@@ -14,7 +14,7 @@ from reconciler.loops import group_slots, instance, role_drivers
 from reconciler.loops.roles import Roles
 from reconciler.loops.start_order import levels
 from reconciler.ports.driver import Observation, ResourceState
-from tests.simulation.roles import by_hand, elections, failures, first_primary, operations
+from tests.simulation.roles import by_hand, elections, failures, first_primary, operations, restores
 from tests.simulation.roles.steps import CLONES, ROLES
 from tests.support.simulator.pulse import SimPeers
 
@@ -109,9 +109,14 @@ def no_mark_of_a_found_primary(patch: Patch) -> None:
     patch.setattr("reconciler.loops.first_primary.is_finding", lambda *_: False)
 
 
-def no_marks_in_a_backup(patch: Patch) -> None:
-    """After a restore from before the first promotion, an admin chooses the primary."""
-    patch.setattr("clusterctl.bootstrap.backup.FROM_BACKUP", "false")
+def no_choice_after_a_restore(patch: Patch) -> None:
+    """After a restore, an admin chooses the primary."""
+    patch.setattr("reconciler.decide.servers.store_life._unknown_primary", lambda *_: None)
+
+
+def no_doubt_about_new_databases(patch: Patch) -> None:
+    """In a restored store, a database that seems new may have had a primary."""
+    patch.setattr("reconciler.decide.roles.first_primary._may_predate_restore", lambda *_: False)
 
 
 def no_wait_for_the_first_probes(patch: Patch) -> None:
@@ -265,7 +270,8 @@ GUARDS = (
     (no_wait_for_starting_replicas, failures.all_lose_power_and_the_primary_stays_off, ROLES),
     (no_adoption_of_a_primary, failures.running_primary_is_adopted, ROLES),
     (no_mark_of_a_found_primary, first_primary.found_primary_crashes_and_returns, ROLES),
-    (no_marks_in_a_backup, first_primary.found_primary_is_down_at_a_restore, ROLES),
+    (no_choice_after_a_restore, restores.last_owner_dies_during_a_restore, ROLES),
+    (no_doubt_about_new_databases, restores.database_is_newer_than_the_backup, ROLES),
     (no_wait_for_the_first_probes, first_primary.monitor_of_the_found_primary_times_out, ROLES),
     (no_compare_of_scores, failures.score_falls_while_the_grant_travels, ROLES),
     (no_last_look_at_the_score, failures.score_falls_before_the_promotion, ROLES),

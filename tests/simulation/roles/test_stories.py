@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.simulation.roles import by_hand, elections, failures, first_primary, operations
+from tests.simulation.roles import by_hand, elections, failures, first_primary, operations, restores
 from tests.support.simulator.chaos import run_seed
 from tests.support.simulator.play import Story, play
 from tests.support.simulator.variants import Variant
@@ -19,6 +19,7 @@ QUICK = (
     failures.promote_completes_late,
     failures.two_primaries_are_found,
     first_primary.found_primary_misses_a_roll_call,
+    restores.chosen_primary_fails_after_a_restore,
     by_hand.switch_to_a_rebooted_replica,
     by_hand.switch_to_a_server_whose_agent_hangs,
     by_hand.old_primary_is_started_by_mistake,
@@ -38,6 +39,7 @@ CASES = [
         *operations.STORIES,
         *failures.STORIES,
         *first_primary.STORIES,
+        *restores.STORIES,
         *elections.STORIES,
         *by_hand.STORIES,
     )

@@ -8,6 +8,7 @@ from dataclasses import replace
 from reconciler.decide.records import OperationKind
 from tests.support.simulator import restoring
 from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.database import GROUP
 from tests.support.simulator.facts import Exclusive, InOrder, Together
 from tests.support.simulator.faults import (
     LAST_AT_S,
@@ -18,7 +19,7 @@ from tests.support.simulator.faults import (
     end_all,
 )
 from tests.support.simulator.play import Outcome, play
-from tests.support.simulator.role_faults import runs_of
+from tests.support.simulator.role_faults import KINDS, runs_of
 from tests.support.simulator.variants import Variant, pair_variant_of, variant_of
 from tests.support.simulator.world import Violation
 
@@ -120,3 +121,13 @@ def _start_what_was_stopped(cluster: SimCluster) -> None:
     for group in cluster.groups:
         if cluster.is_stopped(group):
             cluster.operate(OperationKind.START, f"group/{group}")
+    if restoring.awaits_choice(cluster):
+        _choose_primary(cluster)
+
+
+def _choose_primary(cluster: SimCluster) -> None:
+    """Do what `why` advises after a restore: leave at most one primary, and force the start."""
+    chosen, *others = cluster.primaries() or cluster.names[:1]
+    for server in others:
+        KINDS["instance_dies"](cluster, server)
+    cluster.operate(OperationKind.START, f"group/{GROUP}", chosen, accepts_data_loss=True)

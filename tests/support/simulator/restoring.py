@@ -2,9 +2,11 @@
 
 from contextvars import Context
 
-from clusterctl.bootstrap.backup import belongs, durable_part, with_started_resources
-from reconciler.decide.records import Record, StoreLife
+from clusterctl.bootstrap.backup import belongs, durable_part
+from reconciler.decide.records import Ownership, Record, StoreLife
+from reconciler.decide.servers.first_start import awaits_promotion
 from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.database import GROUP, NAME
 from tests.support.simulator.facts import Restored
 from tests.support.simulator.store import _model
 
@@ -14,8 +16,7 @@ FIRST = "store-1"
 def back_up(cluster: SimCluster) -> dict[str, bytes]:
     """What `clusterctl backup create` would hold now."""
     listing = cluster.world.state.list(cluster.keys.root)
-    items = with_started_resources(cluster.keys, listing.items)
-    kept = (item for item in items if belongs(cluster.keys, item.key))
+    kept = (item for item in listing.items if belongs(cluster.keys, item.key))
     return {item.key: durable_part(cluster.keys, item).value for item in kept}
 
 
@@ -56,3 +57,9 @@ def say_restored(cluster: SimCluster) -> None:
 def later(cluster: SimCluster, delay: float) -> None:
     """It is said after so long, once."""
     cluster.loop.call_later(delay, say_restored, cluster, context=Context())
+
+
+def awaits_choice(cluster: SimCluster) -> bool:
+    record = cluster.world.state.record(cluster.keys.group(GROUP))
+    is_unowned = isinstance(record, Ownership) and record.owner is None
+    return is_unowned and awaits_promotion(record, None, NAME)

@@ -1,0 +1,130 @@
+"""Stories of a database whose store is restored. The scores must not choose its next primary."""
+
+import asyncio
+
+from reconciler.decide.records import OperationKind, OperationPhase
+from tests.simulation.roles.first_primary import PAST_THE_BARRIER_S
+from tests.simulation.roles.steps import (
+    ROLES,
+    begin,
+    power_on,
+    reach,
+    roles,
+    stays,
+    succeed,
+    until_told,
+)
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.faults import change
+from tests.support.simulator.play import until
+from tests.support.simulator.restoring import FIRST, back_up, restore, say_restored
+from tests.support.simulator.scenarios import ask, expect
+
+_ASKS_THE_ADMIN = "which server was the last primary"
+
+
+async def _back_up_after_a_move(cluster: SimCluster) -> dict[str, bytes]:
+    """The primary is on n3, but n2 will have the highest score."""
+    cluster.world.state.store_id = FIRST
+    await begin(cluster)
+    await succeed(cluster, OperationKind.MOVE, to="n3")
+    await asyncio.sleep(5.0)
+    cluster.world.database.scores["n2"] = "100"
+    return back_up(cluster)
+
+
+async def _restore(cluster: SimCluster, saved: dict[str, bytes]) -> None:
+    restore(cluster, saved, 50)
+    await asyncio.sleep(10.0)
+    say_restored(cluster)
+    await until_told(cluster, _ASKS_THE_ADMIN, within_s=330.0)
+
+
+async def _nobody_is_promoted(cluster: SimCluster) -> None:
+    expect("P" not in roles(cluster), "no primary runs")
+    await stays(cluster, lambda: "P" in roles(cluster), "a primary", PAST_THE_BARRIER_S)
+
+
+async def _only_the_admin_promotes(cluster: SimCluster) -> None:
+    await reach(cluster, "RRR", None)
+    await _nobody_is_promoted(cluster)
+    await until_told(cluster, _ASKS_THE_ADMIN)
+    cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
+    await reach(cluster, "RRP", "n3")
+
+
+def _delete_group(cluster: SimCluster) -> None:
+    resources, groups = cluster.specs.resources, cluster.specs.groups
+    change(
+        cluster,
+        resources={name: one for name, one in resources.items() if one.spec.group != "a"},
+        groups={name: one for name, one in groups.items() if name != "a"},
+    )
+
+
+async def chosen_primary_fails_after_a_restore(cluster: SimCluster) -> None:
+    await _restore(cluster, await _back_up_after_a_move(cluster))
+    await reach(cluster, "RRR", None)
+    cluster.world.database.hangs.add(("n3", "promote"))
+    ended = await ask(cluster, OperationKind.START, "group/a", "n3", accepts_data_loss=True)
+    expect(ended.phase is OperationPhase.FAILED, "the group is not online without its primary")
+    await _nobody_is_promoted(cluster)
+
+
+async def last_owner_dies_during_a_restore(cluster: SimCluster) -> None:
+    """Its last status, which says that the primary has run, stays in the restored store."""
+    saved, host = await _back_up_after_a_move(cluster), cluster.world.hosts["n3"]
+    boot = host.boot_id
+    restore(cluster, saved, 50)
+    await asyncio.sleep(10.0)
+    cluster.hang_agent("n1")
+    say_restored(cluster)
+    await asyncio.sleep(4.0)
+    cluster.set_power("n3", False)
+    cluster.unhang_agent("n1")
+    host.bmc = "dead"
+    await asyncio.sleep(60.0)
+    await ask(cluster, OperationKind.CONFIRM_FENCE, "server/n3", boot_id=boot)
+    await reach(cluster, "RR-", None)
+    cluster.world.database.hangs.add(("n2", "promote"))
+    cluster.operate(OperationKind.START, "group/a", "n2", accepts_data_loss=True)
+    await until(cluster, lambda: cluster.owner("a") == "n2", "n2 is chosen")
+    await _nobody_is_promoted(cluster)
+
+
+async def database_is_deleted_and_rolled_back_after_a_restore(cluster: SimCluster) -> None:
+    saved, specs = await _back_up_after_a_move(cluster), cluster.specs
+    for server in cluster.names:  # so that no server finds the old primary
+        cluster.set_power(server, False)
+    await asyncio.sleep(5.0)
+    restore(cluster, saved, 50)
+    power_on(cluster)
+    await asyncio.sleep(30.0)
+    say_restored(cluster)
+    await until_told(cluster, _ASKS_THE_ADMIN, within_s=330.0)
+    _delete_group(cluster)
+    await asyncio.sleep(15.0)
+    change(cluster, resources=specs.resources, groups=specs.groups)
+    await _only_the_admin_promotes(cluster)
+
+
+async def database_is_newer_than_the_backup(cluster: SimCluster) -> None:
+    saved, specs = await _back_up_after_a_move(cluster), cluster.specs
+    own = cluster.keys.group("a")
+    restore(cluster, {key: value for key, value in saved.items() if not key.startswith(own)}, 50)
+    await asyncio.sleep(3.0)
+    _delete_group(cluster)
+    await asyncio.sleep(10.0)
+    say_restored(cluster)
+    await asyncio.sleep(30.0)
+    expect(roles(cluster) == "---", "the restore has stopped the primary")
+    change(cluster, resources=specs.resources, groups=specs.groups)
+    await _only_the_admin_promotes(cluster)
+
+
+STORIES = (
+    (chosen_primary_fails_after_a_restore, ROLES),
+    (last_owner_dies_during_a_restore, ROLES),
+    (database_is_deleted_and_rolled_back_after_a_restore, ROLES),
+    (database_is_newer_than_the_backup, ROLES),
+)
