@@ -53,7 +53,7 @@ def parse(words: Sequence[str]) -> argparse.Namespace:
 
 
 def _with_own_columns(lab: Scenario) -> Scenario:
-    own = (c for c in ROLE_COLUMNS if all(c in ROWS[name].more_columns for name in lab.rows))
+    own = (c for c in ROLE_COLUMNS if any(c in ROWS[name].more_columns for name in lab.rows))
     return replace(lab, columns=[*own, *lab.columns])
 
 

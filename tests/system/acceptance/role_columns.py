@@ -8,15 +8,22 @@ from tests.system.acceptance.cluster import Cluster, Failed, other
 from tests.system.acceptance.columns import Event
 from tests.system.acceptance.rows.row import Row
 
+_BACKUP = "/srv/store.backup"
+
 
 def _instance(cluster: Cluster, row: Row, server: str) -> set[str]:
     found = pids_of(cluster.plan, f"(?P<row>{row.main_process})")
     return {pid for _, on, pid in found if on == server}
 
 
+def _concerned(cluster: Cluster) -> list[Row]:
+    """Return the rows that name the present column. Others may share their lab."""
+    return [row for row in cluster.rows if cluster.event in row.more_columns]
+
+
 def kill_primary(cluster: Cluster, server: str) -> None:
     """The main process is killed, as when memory runs out. Its server must not be reset."""
-    killed = {row: _instance(cluster, row, server) for row in cluster.rows}
+    killed = {row: _instance(cluster, row, server) for row in _concerned(cluster)}
     for row, pids in killed.items():
         if not pids:
             raise Failed(f"{row.name} has no process on {server}")
@@ -39,4 +46,45 @@ def kill_replica(cluster: Cluster, server: str) -> None:
         kill_primary(cluster, other(server))
 
 
-ROLE_COLUMNS: dict[str, Event] = {"kill-primary": kill_primary, "kill-replica": kill_replica}
+def store_restore(cluster: Cluster, server: str) -> None:
+    """The store is restored from a backup that is older than the last switchover."""
+    cluster.shell("n1", f"rm -f {_BACKUP}; clusterctl backup save {_BACKUP} --with-secrets")
+    primary = other(server)
+    cluster.move(cluster.rows, primary)
+    cluster.settle()
+    for name in cluster.servers:
+        cluster.shell(name, "systemctl stop clusterctl-etcd")
+    cluster.shell("n1", f"clusterctl backup restore {_BACKUP}")
+    for name in cluster.servers[1:]:
+        own = cluster.plan.server(name).addresses
+        options = f"--server {name} --address {own['private']} --address {own['public']}"
+        cluster.shell("n1", "clusterctl cluster token >/srv/token")
+        cluster.shell(name, f"clusterctl cluster join - --discard-store {options} </srv/token")
+    cluster.shell("n1", "clusterctl store restored --yes-i-mean demo")
+    for row in _concerned(cluster):
+        _choose_primary(cluster, row, primary)
+
+
+def _choose_primary(cluster: Cluster, row: Row, server: str) -> None:
+    group = f"group/{cluster.group(row)}"
+
+    def why_not_blocked() -> list[str]:
+        said = " ".join(cluster.ctl("why", group).stdout.split())
+        return [] if "blocked" in said and "the last primary" in said else [said]
+
+    def why_not_started() -> list[str]:
+        done = cluster.ctl("start", group, "--to", server, "--accept-data-loss", check=False)
+        return [done.stderr] if done.returncode else []
+
+    cluster.wait(why_not_blocked)
+    if row.after_restore:
+        cluster.shell(server, row.after_restore)
+        cluster.ctl("clear", group)
+    cluster.wait(why_not_started)  # refused until the agent has reported a score or a primary
+
+
+ROLE_COLUMNS: dict[str, Event] = {
+    "kill-primary": kill_primary,
+    "kill-replica": kill_replica,
+    "store-restore": store_restore,
+}

@@ -54,8 +54,9 @@ def test_columns_for_roles_run_only_with_rows_that_name_them(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     labs = [json.loads(job.command[-1]) for job in choose(parse(["--table"]))]
-    killed = {row for lab in labs if "kill-primary" in lab["columns"] for row in lab["rows"]}
-    assert killed == {name for name, row in ROWS.items() if "kill-primary" in row.more_columns}
+    for lab in labs[: len(TABLE)]:
+        named = {column for name in lab["rows"] for column in ROWS[name].more_columns}
+        assert set(lab["columns"]) - set(COLUMNS) == named
     with pytest.raises(SystemExit):
         parse(["--row", "postgres", "--column", "kill-primary"])
     assert "paf" in capsys.readouterr().err.partition("next: --row ")[2].split()

@@ -8,7 +8,7 @@ from tests.system.acceptance.rows.row import EXISTING, Repair, Row, reconfigure
 _BIN = "/usr/lib/postgresql/15/bin"
 _EXAMPLE = Path(__file__).parents[4] / "examples/26-postgres-replication"
 _NO_RENAME = ("rename", "the agent keeps its knowledge of the data under the resource's name")
-_KILLS = ("kill-primary", "kill-replica")
+_ROLE_COLUMNS = ("kill-primary", "kill-replica", "store-restore")
 
 
 def _ledger(user: str, port: int) -> str:
@@ -83,7 +83,8 @@ PAF = Row(
         f"{_PREPARE} copy 10.77.2.171; rm -r {_PAF_DATA}.2*",
         only_after=("crash", "power-loss"),
     ),
-    more_columns=_KILLS,
+    after_restore=f"{_PAF_CONTROL} promote",
+    more_columns=_ROLE_COLUMNS,
     skips=(_NO_RENAME, ("partition", "commits wait until the only replica is back")),
 )
 
@@ -155,7 +156,8 @@ PGSQL = Row(
         rm {_HOME}/tmp/PGSQL.lock
         """,
     ),
-    more_columns=_KILLS,
+    after_restore=f"rm -f {_HOME}/tmp/PGSQL.lock",
+    more_columns=_ROLE_COLUMNS,
     skips=(_NO_RENAME,),
 )
 

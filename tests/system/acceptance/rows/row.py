@@ -65,6 +65,8 @@ class Row:
     """What an administrator does during a pause: first on the owner, then on the standby."""
     repair: Repair | None = None
     """For an agent that does not bring a former primary back by itself."""
+    after_restore: str = ""
+    """What the last primary's server needs before its start is forced in a restored store."""
     more_columns: tuple[str, ...] = ()
     """Its columns of `ROLE_COLUMNS`."""
     main_process: str = ""
