@@ -47,7 +47,7 @@ def parse(words: Sequence[str]) -> argparse.Namespace:
         parser.error(f"the column {own[0]} runs only on a pair; next: add --servers 2")
     for column in sorted(ROLE_COLUMNS.keys() & set(options.column or ())):
         able = [name for name, row in ROWS.items() if column in row.more_columns]
-        if not options.row or set(options.row) - set(able):
+        if set(options.row or ()).isdisjoint(able):
             parser.error(f"the column {column} needs other rows; next: --row {' '.join(able)}")
     return options
 

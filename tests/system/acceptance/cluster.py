@@ -237,14 +237,14 @@ class Cluster:
                     self.log.append(Due(name, since, time.monotonic()))
         self.check()
 
-    def settle(self) -> None:
+    def settle(self, *, is_drilled: bool = True) -> None:
         """Do nothing until the cluster is fully redundant again and every row serves."""
         self.serves()
         since = time.monotonic()
-        self.wait(lambda: self._degradations(since))
+        self.wait(lambda: self._degradations(since, is_drilled=is_drilled))
         self.serves()
 
-    def _degradations(self, since: float) -> list[str]:
+    def _degradations(self, since: float, *, is_drilled: bool) -> list[str]:
         self.repair()
         status = self.status()
         if status["at"] < since or "error" in status:
@@ -271,7 +271,7 @@ class Cluster:
         found += [f"{row} lacks a replica" for row, write in latest.items() if write.at_risk]
         members = status["store"]["members"]
         found += [f"no store on {one['server']}" for one in members if not one["reachable"]]
-        if self.servers == PAIR and status["pair"]["state"] != "protected":
+        if self.servers == PAIR and is_drilled and status["pair"]["state"] != "protected":
             found.append("the pair is not protected")
         return found and found + [f"{one['object']}: {one['text']}" for one in status["attention"]]
 

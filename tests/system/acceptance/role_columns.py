@@ -4,7 +4,7 @@ import os
 import signal
 
 from tests.support.processes import pids_of
-from tests.system.acceptance.cluster import Cluster, Failed, other
+from tests.system.acceptance.cluster import PAIR, Cluster, Failed, other
 from tests.system.acceptance.columns import Event
 from tests.system.acceptance.rows.row import Row
 
@@ -63,6 +63,18 @@ def store_restore(cluster: Cluster, server: str) -> None:
     cluster.shell("n1", "clusterctl store restored --yes-i-mean demo")
     for row in _concerned(cluster):
         _choose_primary(cluster, row, primary)
+    for name in (server, primary) if cluster.servers == PAIR else ():
+        _drill(cluster, name)
+
+
+def _drill(cluster: Cluster, server: str) -> None:
+    """A backup does not keep the fence drills, without which a pair is not protected."""
+    cluster.settle(is_drilled=False)
+    cluster.repaired.clear()
+    cluster.ctl("drain", server)
+    cluster.intend_shutdown(server, forced=True)
+    cluster.ctl("fence", "drill", server, "--yes-i-mean", server)
+    cluster.ctl("undrain", server)
 
 
 def _choose_primary(cluster: Cluster, row: Row, server: str) -> None:
