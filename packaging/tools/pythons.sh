@@ -8,6 +8,7 @@ set -eu
 root=$(CDPATH='' cd -- "$(dirname -- "$0")/../.." && pwd)
 pip=$root/.venv/bin/python
 lock=$root/packaging/requirements/dev.txt
+pip_version=26.3.1
 next_release=forky
 next_python=3.14
 unpacked=$root/.tools/python-$next_release
@@ -56,10 +57,13 @@ prepare() { # VERSION INTERPRETER
   say "installing packages for $2"
   rm -rf "$venv"
   "$2" -m venv --without-pip "$venv"
-  "$pip" -m pip --python "$venv/bin/python" install -q --disable-pip-version-check \
-    --root-user-action=ignore --no-deps --require-hashes -r "$lock" >&2
-  "$pip" -m pip --python "$venv/bin/python" install -q --disable-pip-version-check \
-    --root-user-action=ignore --no-deps --no-build-isolation -e "$root" >&2
+  # Debian 12's pip does not run on Python 3.12, and not every interpreter has its own.
+  "$pip" -m pip install -q --disable-pip-version-check --root-user-action=ignore --no-deps \
+    --target "$venv/lib/python$1/site-packages" "pip==$pip_version" >&2
+  "$venv/bin/python" -m pip install -q --disable-pip-version-check --root-user-action=ignore \
+    --no-deps --require-hashes -r "$lock" >&2
+  "$venv/bin/python" -m pip install -q --disable-pip-version-check --root-user-action=ignore \
+    --no-deps --no-build-isolation -e "$root" >&2
   printf '%s' "$made" >"$venv/made"
 }
 
@@ -73,7 +77,8 @@ for version in 3.11 3.12 3.13 $next_python; do
   fi
   prepare "$version" "$program"
   say "Python $version: $program"
-  "$root/.tools/venv-$version/bin/python" -m pytest -q -m "not ($labs)" "$@" || failed="$failed $version"
+  "$root/.tools/venv-$version/bin/python" -m pytest -q -m "not ($labs)" -n 2 --dist loadgroup "$@" ||
+    failed="$failed $version"
   run="$run $version"
 done
 say "were run:$run"
