@@ -12,7 +12,7 @@ from reconciler.decide.maintenance.rolling import plan_rolling
 from reconciler.decide.maintenance.way_back import end_of_drains, plan_returns
 from reconciler.decide.records.maintenance import CLUSTER, ProcedureKind
 from reconciler.decide.roles.deleted import forget_deleted
-from reconciler.decide.roles.restored import record_promotions
+from reconciler.decide.roles.promoted import record_promotions
 from reconciler.decide.roles.unchecked import plan_marks
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import date_and_time

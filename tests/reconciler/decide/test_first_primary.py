@@ -15,6 +15,7 @@ from reconciler.decide.roles.first_primary import (
     is_first,
     unprobed,
 )
+from reconciler.decide.roles.promoted import record_promotions
 from reconciler.decide.roles.tools import instance_roles
 from reconciler.decide.servers.store_life import forget_owner, plan_store
 from reconciler.decide.snapshot import Stored
@@ -76,3 +77,22 @@ def test_a_forced_start_succeeds_only_on_the_chosen_server(to, phase, text):
     scene.operation(OperationKind.START, "group/web", to=to, accepts_data_loss=True)
     ended, said = result(scene.decide())
     assert (ended, text in said) == (phase, True), said
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"proven": {}},
+        {"proven": {"pg": "restored"}},
+        {"proven": {"pg": "digest"}, "is_forced": True},
+    ],
+)
+def test_a_promotion_is_recorded_once_and_uses_up_the_consent(fields):
+    scene, keys = replicas().own("n1", **fields).status("n1", 1), Keys("demo")
+    assert not list(record_promotions(scene.snapshot(), keys))
+    status = scene.group_status["n1", "web"]
+    scene.group_status["n1", "web"] = status.model_copy(update={"proven": {"pg": "digest"}})
+    (write,) = record_promotions(scene.snapshot(), keys)
+    assert (write.record.proven, write.record.is_forced) == ({"pg": "digest"}, None)
+    scene.put("ownerships", "web", write.record)
+    assert not list(record_promotions(scene.snapshot(), keys))

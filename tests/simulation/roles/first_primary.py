@@ -246,8 +246,12 @@ async def _is_added_to_a_group_on(cluster: SimCluster, owner: str) -> None:
     await ask(cluster, OperationKind.START, "group/a", owner, accepts_data_loss=True)
     runs_already(cluster, "n3")
     change(cluster, resources=resources)
+    await until_action(cluster, "n3", "pre-promote")
+    # A replica that starts later learns of the primary from the variables of its start.
+    running = [server for server in cluster.names if "post-start" in actions(cluster, server)]
     await _is_kept(cluster)
-    expect("post-promote" in actions(cluster, "n1"), "the replicas are told of the primary")
+    told = [server for server in cluster.names if "post-promote" in actions(cluster, server)]
+    expect({"n3", *running} <= set(told), "the running replicas are told of the primary")
 
 
 async def running_group_moves_to_the_found_primary(cluster: SimCluster) -> None:
