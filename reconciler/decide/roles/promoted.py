@@ -23,8 +23,18 @@ def record_promotions(snapshot: Snapshot, keys: Keys) -> Iterator[Write]:
         status = snapshot.group_status.get((record.owner or "", group))
         if status is None or status.epoch != record.epoch or record.epoch <= first_epoch(snapshot):
             continue
-        is_due = record.is_forced or known.get(cloned.promotable) in (None, FROM_BACKUP)
-        if is_due and status.phase is Phase.ONLINE and cloned.promotable in status.proven:
+        if record.releasing or _follows_a_leaving_group(snapshot, group):
+            continue  # `stops_early` compares the revisions of both records
+        # Until the group is online, the resources that start later would be recorded as new.
+        is_complete = status.phase is Phase.ONLINE
+        is_unrecorded = record.is_forced or cloned.promotable not in known
+        is_due = (is_unrecorded and is_complete) or known.get(cloned.promotable) == FROM_BACKUP
+        if is_due and cloned.promotable in status.proven:
             # The admin's consent must not cover a database that is added to the group later.
             new = record.model_copy(update={"proven": known | status.proven, "is_forced": None})
             yield Write(keys.group(group), new, stored.mod_revision)
+
+
+def _follows_a_leaving_group(snapshot: Snapshot, group: str) -> bool:
+    leader = snapshot.ownerships.get(snapshot.specs.relations.leader.get(group, ""))
+    return leader is not None and leader.record.releasing

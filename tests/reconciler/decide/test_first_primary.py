@@ -96,3 +96,18 @@ def test_a_promotion_is_recorded_once_and_uses_up_the_consent(fields):
     assert (write.record.proven, write.record.is_forced) == ({"pg": "digest"}, None)
     scene.put("ownerships", "web", write.record)
     assert not list(record_promotions(scene.snapshot(), keys))
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_recorded"),
+    [
+        ({"proven": {}}, False),
+        ({"proven": {"pg": "restored"}}, True),
+        ({"proven": {"pg": "restored"}, "releasing": True}, False),
+    ],
+)
+def test_only_the_mark_of_a_restore_ends_before_the_group_is_online(fields, is_recorded):
+    scene = replicas().own("n1", **fields).status("n1", 1)
+    starting = {"phase": Phase.STARTING, "proven": {"pg": "digest"}}
+    scene.group_status["n1", "web"] = scene.group_status["n1", "web"].model_copy(update=starting)
+    assert bool(list(record_promotions(scene.snapshot(), Keys("demo")))) is is_recorded

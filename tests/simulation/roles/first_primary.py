@@ -252,6 +252,9 @@ async def _is_added_to_a_group_on(cluster: SimCluster, owner: str) -> None:
     await _is_kept(cluster)
     told = [server for server in cluster.names if "post-promote" in actions(cluster, server)]
     expect({"n3", *running} <= set(told), "the running replicas are told of the primary")
+    for server, action, notice in cluster.world.database.actions:
+        if action == "start" and server not in told:
+            expect(notice and notice.roles["n3"].is_primary, f"{server} starts with the primary")
 
 
 async def running_group_moves_to_the_found_primary(cluster: SimCluster) -> None:
