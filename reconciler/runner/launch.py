@@ -8,6 +8,7 @@ import os
 import pwd
 import select
 import signal
+import warnings  # noqa: F401 - `execvpe` imports it, which may fail after the change of user
 from contextlib import suppress
 from dataclasses import dataclass
 
