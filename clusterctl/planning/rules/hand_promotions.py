@@ -8,7 +8,7 @@ from clusterctl.client.failure import Failure
 from clusterctl.planning.rules.rule import Change
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.roles.by_hand import probe_mark, switchover_mark
-from reconciler.decide.roles.first_primary import FOUND, found_mark
+from reconciler.decide.roles.first_primary import found_mark, is_found
 from reconciler.decide.roles.unchecked import unchecked_mark
 from reconciler.decide.servers.first_start import awaits_promotion
 from reconciler.decide.servers.released import last_boots
@@ -73,7 +73,7 @@ def _refuse_restored(change: Change, resource: str) -> None:
 
 def _refuse_marked(records: StoredRecords, server: str, resource: str, group: str) -> None:
     attributes = records.attributes.get(server)
-    if attributes is not None and attributes.kept.get(found_mark(resource)) == FOUND:
+    if attributes is not None and is_found(attributes.kept.get(found_mark(resource))):
         text = (
             f"refused: {server} may have the only data of {resource}; keep its name and its "
             f"servers until group {group} has started"

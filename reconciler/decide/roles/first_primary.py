@@ -13,7 +13,7 @@ from reconciler.decide.roles.election import forced_start
 from reconciler.decide.servers.drain import cordon_of
 from reconciler.decide.servers.first_start import FROM_BACKUP, has_run
 from reconciler.decide.servers.membership import Standing, standing
-from reconciler.decide.servers.store_life import generation
+from reconciler.decide.servers.store_life import generation, has_old_records
 from reconciler.decide.snapshot import Snapshot
 
 FOUND, NOT_FOUND = "true", "false"
@@ -22,6 +22,15 @@ _RESTORED = "the restored store does not know which server was the last primary"
 
 def found_mark(resource: str) -> str:
     return f"{FOUND_PRIMARY}{resource}"
+
+
+def is_found(mark: str | None) -> bool:
+    return mark is not None and mark.partition("@")[0] == FOUND
+
+
+def _trusted_mark(snapshot: Snapshot) -> str:
+    """Return the mark of a found primary that no restore of the store has put in doubt."""
+    return f"{FOUND}@{number}" if (number := generation(snapshot)) else FOUND
 
 
 def is_first(snapshot: Snapshot, group: str) -> bool:
@@ -40,7 +49,7 @@ def _marks(snapshot: Snapshot, group: str) -> dict[str, str]:
 def found_on(snapshot: Snapshot, group: str) -> list[str]:
     """Return the servers that have found a primary, whether it still runs or not."""
     marks = _marks(snapshot, group) if is_first(snapshot, group) else {}
-    return [server for server, value in marks.items() if value == FOUND]
+    return [server for server, value in marks.items() if is_found(value)]
 
 
 def why_admin_chooses(snapshot: Snapshot, group: str) -> str | None:
@@ -58,10 +67,23 @@ def why_admin_chooses(snapshot: Snapshot, group: str) -> str | None:
 def _is_primary_forgotten(snapshot: Snapshot, group: str) -> bool:
     if not is_first(snapshot, group):
         return False
-    stored, resource = snapshot.ownerships.get(group), snapshot.specs.cloned[group].promotable
-    if stored and (stored.record.proven or {}).get(resource) == FROM_BACKUP:
+    if _is_from_backup(snapshot, group) or _has_doubtful_mark(snapshot, group):
         return True
     return _may_predate_restore(snapshot, group) and not unprobed(snapshot, group)
+
+
+def _is_from_backup(snapshot: Snapshot, group: str) -> bool:
+    stored, resource = snapshot.ownerships.get(group), snapshot.specs.cloned[group].promotable
+    return stored is not None and (stored.record.proven or {}).get(resource) == FROM_BACKUP
+
+
+def _has_doubtful_mark(snapshot: Snapshot, group: str) -> bool:
+    """Return whether the cluster may have had a later primary than one that a server has found.
+
+    A recovered store keeps its marks, and they outlast a deletion of the resource.
+    """
+    marks = _marks(snapshot, group).values()
+    return any(is_found(mark) and mark != _trusted_mark(snapshot) for mark in marks)
 
 
 def _may_predate_restore(snapshot: Snapshot, group: str) -> bool:
@@ -90,10 +112,15 @@ def due_marks(snapshot: Snapshot, group: str, *, has_found: bool) -> dict[str, s
     """Return the marks to store after a monitor action on this server. None removes one."""
     if not instances.has_one_primary(snapshot, group):
         return {}
-    marks, value = _marks(snapshot, group), FOUND if has_found else NOT_FOUND
+    marks = _marks(snapshot, group)
     if not is_first(snapshot, group):
         return dict.fromkeys(marks)
-    return {} if marks.get(snapshot.me) in (FOUND, value) else {snapshot.me: value}
+    if is_found(own := marks.get(snapshot.me)):
+        return {}
+    if not has_found:
+        return {} if own == NOT_FOUND else {snapshot.me: NOT_FOUND}
+    is_doubtful = _is_from_backup(snapshot, group) or has_old_records(snapshot)
+    return {snapshot.me: FOUND if is_doubtful else _trusted_mark(snapshot)}
 
 
 def needs_probe(snapshot: Snapshot, group: str) -> bool:
@@ -150,7 +177,9 @@ def advice_for_first(snapshot: Snapshot, group: str) -> tuple[str, str] | None:
         advice = f"repair {awaited[0]}, or fence it and give up its data with `{force}`"
         return advice, f"clusterctl describe server/{awaited[0]}"
     if _is_primary_forgotten(snapshot, group):
-        return "force the start on the last primary's server, or where the data is newest", force
+        advice = "force the start on the last primary's server, or where the data is newest"
+        is_old = _is_from_backup(snapshot, group) or found
+        return advice if is_old else f"{advice}; for a new database, on any server", force
     if why_admin_chooses(snapshot, group):
         return "run a primary only on the server whose data to keep, then force the start", force
     online = (server for server in found if standing(snapshot, server) is Standing.ONLINE)

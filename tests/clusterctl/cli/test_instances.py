@@ -328,7 +328,7 @@ def test_a_change_does_not_hide_a_promotion_by_hand(
     assert told.code == 5
 
 
-@pytest.mark.parametrize("found", ["true", "false"])
+@pytest.mark.parametrize("found", ["true", "true@1", "false"])
 @pytest.mark.parametrize("edit", [("[n1, n2, n3]", "[n1, n2]"), ("{name: pg}", "{name: pg2}")])
 def test_a_change_does_not_hide_the_primary_of_the_first_apply(
     db: FakeCluster, found: str, edit: tuple[str, str]
@@ -336,7 +336,7 @@ def test_a_change_does_not_hide_the_primary_of_the_first_apply(
     file = db.file("db.yaml", f"{SPECS}---\n{CHANGED.replace(*edit)}")
     db.put(KEYS.attributes("n3"), Attributes(kept={"found-primary-pg": found}))
     told = db.run("--timeout", "1s", "apply", file, "--prune", "--stop", "--dry-run")
-    assert (told.code == 5 and "n3 may have the only data" in told.err) is (found == "true")
+    assert (told.code == 5 and "n3 may have the only data" in told.err) is (found != "false")
 
 
 @pytest.mark.parametrize("gone", ["resource/pg", "server/n3"])

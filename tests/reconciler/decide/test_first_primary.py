@@ -12,15 +12,16 @@ from reconciler.decide.roles.deleted import forget_deleted
 from reconciler.decide.roles.first_primary import (
     advice_for_first,
     awaits_choice,
+    due_marks,
     is_first,
     unprobed,
 )
 from reconciler.decide.roles.promoted import record_promotions
 from reconciler.decide.roles.tools import instance_roles
-from reconciler.decide.servers.store_life import forget_owner, plan_store
+from reconciler.decide.servers.store_life import COUNTER_BITS, forget_owner, plan_store
 from reconciler.decide.snapshot import Stored
 from tests.reconciler.decide.roles_setup import attributes, primary_on, replicas, report
-from tests.support.decide.build import result
+from tests.support.decide.build import Scene, result
 
 
 def test_the_advice_names_the_server_that_holds_up_the_promotion():
@@ -68,6 +69,36 @@ def test_an_admin_chooses_after_a_restore_whatever_the_backup_says(proven):
     assert awaits_choice(scene.snapshot(), "web")
 
 
+def restored(scene, generation=1, doubted=()):
+    life = StoreLife(store_id="new", generation=generation, doubted=doubted)
+    return replace(scene.snapshot(), store_life=Stored(life, 1, 1))
+
+
+def test_only_a_database_that_may_be_new_may_start_on_any_server():
+    scene = replicas()
+    assert "for a new database, on any server" in advice_for_first(restored(scene), "web")[0]
+    attributes(scene, "n3", {"found-primary-pg": "true"})
+    assert advice_for_first(restored(scene), "web")[0].endswith("where the data is newest")
+
+
+@pytest.mark.parametrize(
+    ("proven", "doubted", "later_generation", "is_trusted"),
+    [
+        ({}, (), 1, True),
+        ({}, (), 2, False),
+        ({}, ("n3",), 1, False),
+        ({"pg": "restored"}, (), 1, False),
+    ],
+)
+def test_a_mark_that_a_restore_put_in_doubt_stays_so(proven, doubted, later_generation, is_trusted):
+    scene = Scene("n1").resource("pg", runs="primary-replica")
+    scene.own(None, epoch=1 << COUNTER_BITS, proven=proven)
+    ((server, mark),) = due_marks(restored(scene, 1, doubted), "web", has_found=True).items()
+    recreated = attributes(replicas(), server, {"found-primary-pg": mark})
+    assert awaits_choice(restored(recreated, later_generation), "web") is not is_trusted
+    assert not due_marks(restored(recreated, later_generation), "web", has_found=True)
+
+
 @pytest.mark.parametrize(
     ("to", "phase", "text"),
     [("n1", OperationPhase.DONE, "already owned"), ("n2", OperationPhase.FAILED, "stop it before")],
@@ -96,6 +127,16 @@ def test_a_promotion_is_recorded_once_and_uses_up_the_consent(fields):
     assert (write.record.proven, write.record.is_forced) == ({"pg": "digest"}, None)
     scene.put("ownerships", "web", write.record)
     assert not list(record_promotions(scene.snapshot(), keys))
+
+
+@pytest.mark.parametrize("is_leaving", [False, True])
+def test_no_promotion_is_recorded_while_the_leader_of_the_group_leaves(is_leaving):
+    scene = replicas().own("n1", proven={}).status("n1", 1)
+    status = scene.group_status["n1", "web"]
+    scene.group_status["n1", "web"] = status.model_copy(update={"proven": {"pg": "digest"}})
+    scene.group("web", **{"with": [{"group": "db", "rule": "require"}]})
+    scene.group("db").own("n1", "db", releasing=is_leaving)
+    assert bool(list(record_promotions(scene.snapshot(), Keys("demo")))) is not is_leaving
 
 
 @pytest.mark.parametrize(

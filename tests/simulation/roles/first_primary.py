@@ -4,6 +4,7 @@ import asyncio
 
 from reconciler.decide.records import Cordon, OperationKind
 from reconciler.decide.records.agent_metadata import Attributes
+from reconciler.decide.roles.first_primary import FOUND, found_mark
 from reconciler.decide.servers.membership import any_boot
 from tests.simulation.roles.steps import (
     ROLES,
@@ -110,6 +111,19 @@ async def admin_gives_up_the_found_primary(cluster: SimCluster) -> None:
     await _is_found_and_lost(cluster)
     cluster.operate(OperationKind.START, "group/a", "n2", accepts_data_loss=True)
     await reach(cluster, "RP-", "n2")
+
+
+async def primary_is_found_during_the_notifications(cluster: SimCluster) -> None:
+    """It has stopped again when its server answers the roll call."""
+    cluster.world.database.action_s["notify"] = 3.0
+    power_on(cluster)
+    await until_action(cluster, "n3", "pre-promote")
+    key = cluster.keys.attributes("n3")
+    stored = Attributes.from_bytes(cluster.world.state.get(key).value)
+    marked = stored.model_copy(update={"kept": {found_mark(NAME): FOUND}})
+    cluster.store(key, marked.to_bytes())
+    await reach(cluster, "RRP", "n3", within_s=330.0)
+    expect("promote" not in actions(cluster, "n1"), "n1 is never promoted")
 
 
 async def _boot_with_n3_drained(cluster: SimCluster) -> None:
@@ -329,4 +343,5 @@ STORIES = (
     (agent_of_the_found_primary_is_late, ROLES),
     (found_primary_crashes_and_returns, ROLES),
     (admin_gives_up_the_found_primary, ROLES),
+    (primary_is_found_during_the_notifications, ROLES),
 )

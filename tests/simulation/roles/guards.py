@@ -119,6 +119,24 @@ def no_doubt_about_new_databases(patch: Patch) -> None:
     patch.setattr("reconciler.decide.roles.first_primary._may_predate_restore", lambda *_: False)
 
 
+def no_doubt_about_old_marks(patch: Patch) -> None:
+    """A primary that was found before a restore may have been replaced since."""
+    patch.setattr("reconciler.decide.roles.first_primary._has_doubtful_mark", lambda *_: False)
+
+
+def no_need_for_the_restored_primary(patch: Patch) -> None:
+    """After a restore, a group does not go online without its primary."""
+    patch.setattr(
+        "reconciler.decide.local.rights.proven_digests",
+        lambda _, record: None if record.proven is None else frozenset(record.proven.values()),
+    )
+
+
+def no_doubt_about_an_old_status(patch: Patch) -> None:
+    """The status of an owner from before a restore does not count as a promotion."""
+    patch.setattr("reconciler.decide.ownership.grant.FROM_BACKUP", "no digest has this value")
+
+
 def no_wait_for_the_first_probes(patch: Patch) -> None:
     """The first promotion waits until each server has checked for a primary."""
     patch.setattr("reconciler.decide.roles.first_primary.unprobed", lambda *_, **__: [])
@@ -272,6 +290,9 @@ GUARDS = (
     (no_mark_of_a_found_primary, first_primary.found_primary_crashes_and_returns, ROLES),
     (no_choice_after_a_restore, restores.last_owner_dies_during_a_restore, ROLES),
     (no_doubt_about_new_databases, restores.database_is_newer_than_the_backup, ROLES),
+    (no_doubt_about_old_marks, restores.recovered_store_remembers_a_former_primary, ROLES),
+    (no_need_for_the_restored_primary, restores.chosen_primary_fails_after_a_restore, ROLES),
+    (no_doubt_about_an_old_status, restores.last_owner_dies_during_a_restore, ROLES),
     (no_wait_for_the_first_probes, first_primary.monitor_of_the_found_primary_times_out, ROLES),
     (no_compare_of_scores, failures.score_falls_while_the_grant_travels, ROLES),
     (no_last_look_at_the_score, failures.score_falls_before_the_promotion, ROLES),

@@ -3,6 +3,8 @@
 import asyncio
 
 from reconciler.decide.records import OperationKind, OperationPhase
+from reconciler.decide.records.agent_metadata import Attributes
+from reconciler.decide.roles.first_primary import FOUND, found_mark
 from tests.simulation.roles.first_primary import PAST_THE_BARRIER_S
 from tests.simulation.roles.steps import (
     ROLES,
@@ -15,6 +17,7 @@ from tests.simulation.roles.steps import (
     until_told,
 )
 from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.database import NAME
 from tests.support.simulator.faults import change
 from tests.support.simulator.play import until
 from tests.support.simulator.restoring import FIRST, back_up, restore, say_restored
@@ -40,6 +43,18 @@ async def _restore(cluster: SimCluster, saved: dict[str, bytes]) -> None:
     await until_told(cluster, _ASKS_THE_ADMIN, within_s=330.0)
 
 
+async def _restore_while_off(cluster: SimCluster, saved: dict[str, bytes]) -> None:
+    """No server finds the old primary."""
+    for server in cluster.names:
+        cluster.set_power(server, False)
+    await asyncio.sleep(5.0)
+    restore(cluster, saved, 50)
+    power_on(cluster)
+    await asyncio.sleep(30.0)
+    say_restored(cluster)
+    await until_told(cluster, _ASKS_THE_ADMIN, within_s=330.0)
+
+
 async def _nobody_is_promoted(cluster: SimCluster) -> None:
     expect("P" not in roles(cluster), "no primary runs")
     await stays(cluster, lambda: "P" in roles(cluster), "a primary", PAST_THE_BARRIER_S)
@@ -60,6 +75,13 @@ def _delete_group(cluster: SimCluster) -> None:
         resources={name: one for name, one in resources.items() if one.spec.group != "a"},
         groups={name: one for name, one in groups.items() if name != "a"},
     )
+
+
+async def _roll_back_a_deletion(cluster: SimCluster) -> None:
+    specs = cluster.specs
+    _delete_group(cluster)
+    await asyncio.sleep(15.0)
+    change(cluster, resources=specs.resources, groups=specs.groups)
 
 
 async def chosen_primary_fails_after_a_restore(cluster: SimCluster) -> None:
@@ -93,18 +115,17 @@ async def last_owner_dies_during_a_restore(cluster: SimCluster) -> None:
 
 
 async def database_is_deleted_and_rolled_back_after_a_restore(cluster: SimCluster) -> None:
-    saved, specs = await _back_up_after_a_move(cluster), cluster.specs
-    for server in cluster.names:  # so that no server finds the old primary
-        cluster.set_power(server, False)
-    await asyncio.sleep(5.0)
-    restore(cluster, saved, 50)
-    power_on(cluster)
-    await asyncio.sleep(30.0)
-    say_restored(cluster)
-    await until_told(cluster, _ASKS_THE_ADMIN, within_s=330.0)
-    _delete_group(cluster)
-    await asyncio.sleep(15.0)
-    change(cluster, resources=specs.resources, groups=specs.groups)
+    await _restore_while_off(cluster, await _back_up_after_a_move(cluster))
+    await _roll_back_a_deletion(cluster)
+    await _only_the_admin_promotes(cluster)
+
+
+async def recovered_store_remembers_a_former_primary(cluster: SimCluster) -> None:
+    """The surviving copy is from before the first promotion, when n2 ran a primary."""
+    saved = await _back_up_after_a_move(cluster)
+    saved[cluster.keys.attributes("n2")] = Attributes(kept={found_mark(NAME): FOUND}).to_bytes()
+    await _restore_while_off(cluster, saved)
+    await _roll_back_a_deletion(cluster)
     await _only_the_admin_promotes(cluster)
 
 
@@ -126,5 +147,6 @@ STORIES = (
     (chosen_primary_fails_after_a_restore, ROLES),
     (last_owner_dies_during_a_restore, ROLES),
     (database_is_deleted_and_rolled_back_after_a_restore, ROLES),
+    (recovered_store_remembers_a_former_primary, ROLES),
     (database_is_newer_than_the_backup, ROLES),
 )
