@@ -16,7 +16,7 @@ from tests.system.acceptance import selection
 from tests.system.acceptance.columns import COLUMNS
 from tests.system.acceptance.jobs import Job, pytest_job, run_all, scenario_job
 from tests.system.acceptance.pair_columns import NEED_THREE, PAIR_COLUMNS
-from tests.system.acceptance.role_columns import ROLE_COLUMNS
+from tests.system.acceptance.role_columns import RESTORE, ROLE_COLUMNS
 from tests.system.acceptance.rolling_upgrade import RELEASE, has_release
 from tests.system.acceptance.rows import ROWS
 from tests.system.acceptance.scenario import Scenario
@@ -53,8 +53,9 @@ def parse(words: Sequence[str]) -> argparse.Namespace:
 
 
 def _with_own_columns(lab: Scenario) -> Scenario:
-    own = (c for c in ROLE_COLUMNS if any(c in ROWS[name].more_columns for name in lab.rows))
-    return replace(lab, columns=[*own, *lab.columns])
+    """Add them last, because a restore changes what a rollback requires. Both cases are run."""
+    own = [c for c in ROLE_COLUMNS if any(c in ROWS[name].more_columns for name in lab.rows)]
+    return replace(lab, columns=[*lab.columns, *own, *(["rollback"] if RESTORE in own else [])])
 
 
 def on_a_pair(scenarios: Sequence[Scenario]) -> list[Scenario]:

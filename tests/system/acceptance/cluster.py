@@ -54,6 +54,8 @@ class Cluster:
         self.suffix = ""
         """What renames have added to the name of each row."""
         self.event = ""
+        self.is_restored = False
+        """Whether the store has ever been restored from a backup."""
         self.repaired: set[tuple[str, str]] = set()
         """The rows and servers that the operator has repaired during this event."""
         self._began = time.monotonic()

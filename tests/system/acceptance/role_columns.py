@@ -1,13 +1,16 @@
 """Events for rows with a primary and replicas. A row names them in `more_columns`."""
 
+import contextlib
 import os
 import signal
+from collections.abc import Iterator
 
 from tests.support.processes import pids_of
 from tests.system.acceptance.cluster import PAIR, Cluster, Failed, other
 from tests.system.acceptance.columns import Event
 from tests.system.acceptance.rows.row import Row
 
+RESTORE = "store-restore"
 _BACKUP = "/srv/store.backup"
 
 
@@ -61,10 +64,22 @@ def store_restore(cluster: Cluster, server: str) -> None:
         cluster.shell("n1", "clusterctl cluster token >/srv/token")
         cluster.shell(name, f"clusterctl cluster join - --discard-store {options} </srv/token")
     cluster.shell("n1", "clusterctl store restored --yes-i-mean demo")
+    cluster.is_restored = True
     for row in _concerned(cluster):
         _choose_primary(cluster, row, primary)
     for name in (server, primary) if cluster.servers == PAIR else ():
         _drill(cluster, name)
+
+
+@contextlib.contextmanager
+def keeping_primaries(cluster: Cluster) -> Iterator[None]:
+    """In a restored store, the admin chooses the primary of a database that is created again."""
+    is_asked = cluster.is_restored and cluster.event in ("rename", "rollback")
+    rows = [row for row in cluster.rows if is_asked and RESTORE in row.more_columns]
+    primaries = {row: cluster.owner(row) for row in rows}
+    yield
+    for row, server in primaries.items():
+        _choose_primary(cluster, row, server)
 
 
 def _drill(cluster: Cluster, server: str) -> None:
@@ -98,5 +113,5 @@ def _choose_primary(cluster: Cluster, row: Row, server: str) -> None:
 ROLE_COLUMNS: dict[str, Event] = {
     "kill-primary": kill_primary,
     "kill-replica": kill_replica,
-    "store-restore": store_restore,
+    RESTORE: store_restore,
 }
