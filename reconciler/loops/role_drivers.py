@@ -7,6 +7,7 @@ from dataclasses import replace
 from reconciler.decide.ownership.departures import heads_for, in_transit
 from reconciler.decide.records.roles import InstanceRole, Intent
 from reconciler.decide.roles.by_hand import marked, why_passed_over
+from reconciler.decide.roles.derived import RoleSpec
 from reconciler.decide.roles.first_primary import found_on, why_admin_chooses, why_not_first
 from reconciler.decide.roles.instances import DIVERGED, primaries, why_unpromotable
 from reconciler.decide.roles.unchecked import doubted
@@ -20,6 +21,7 @@ from reconciler.ports.driver import (
     Kills,
     Observation,
     Permit,
+    PermitExpired,
     ResourceError,
     ResourceState,
 )
@@ -209,11 +211,12 @@ class RoleDriver(_NoMigration):
         self,
         state: AgentState,
         group: str,
+        name: str,
         instance: Callable[[], Instance | None],
         *,
         is_adopted: bool,
     ) -> None:
-        self._state, self._group, self._instance = state, group, instance
+        self._state, self._group, self._name, self._instance = state, group, name, instance
         self._is_unsure, self._is_promoted = is_adopted, False
         self._was_promoted = is_adopted
         self._seen: ResourceState | None = None
@@ -269,6 +272,7 @@ class RoleDriver(_NoMigration):
         state, until = self._state, self._state.clock.now() + ELIGIBLE_WITHIN_S
         while True:
             permit.check()
+            self._require_specified()
             instance = self._instance()
             if instance is None or instance.resource.spec.runs != PRIMARY_REPLICA:
                 why, until = "the instance to start", state.clock.now() + ELIGIBLE_WITHIN_S
@@ -284,6 +288,13 @@ class RoleDriver(_NoMigration):
                 raise ResourceError(f"timed out while waiting for {why}", retry=False)
             report(f"the promotion waits for {why}")
             await state.clock.sleep(POLL_S)
+
+    def _require_specified(self) -> None:
+        """Raise `PermitExpired` if the role has left the specs, because no instance will start."""
+        specs = self._state.specs
+        resource = specs.resources_of(self._group).get(self._name) if specs else None
+        if resource is None or not isinstance(resource.spec, RoleSpec):
+            raise PermitExpired(f"{self._name} no longer has a primary")
 
     async def _promote(self, instance: Instance, permit: Permit) -> str:
         """Promote the instance. Return what that still waits for, or "" once it is primary."""

@@ -53,7 +53,7 @@ class Roles:
         if isinstance(resource.spec, RoleSpec):
             adopted = self._is_adopting()
             return RoleDriver(
-                self._state, group, lambda: self._find(group, name), is_adopted=adopted
+                self._state, group, name, lambda: self._find(group, name), is_adopted=adopted
             )
         own = self._make(resource)
         if resource.spec.runs not in PROMOTABLE or not isinstance(own, Promotes):
