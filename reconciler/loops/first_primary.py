@@ -13,7 +13,7 @@ class FirstPrimary:
 
     def __init__(self, state: AgentState, group: str, resource: str) -> None:
         self._state, self._group, self._resource = state, group, resource
-        self._has_found = False  # the primary may stop before the store is reachable
+        self._found: InstanceRole | None = None  # it may stop before the store is reachable
 
     @property
     def is_open(self) -> bool:
@@ -24,9 +24,7 @@ class FirstPrimary:
     @property
     def is_stored(self) -> bool:
         snapshot = self._state.snapshot()
-        return snapshot is not None and not due_marks(
-            snapshot, self._group, has_found=self._has_found
-        )
+        return snapshot is not None and not due_marks(snapshot, self._group, self._found)
 
     async def note(self, role: InstanceRole) -> None:
         """Store the result of a monitor action. The next one repeats a write that has failed."""
@@ -36,9 +34,9 @@ class FirstPrimary:
         cloned = snapshot.specs.cloned.get(self._group)
         if cloned is None or cloned.promotable != self._resource:
             return
-        is_known = self._has_found and is_first(snapshot, self._group)
-        self._has_found = is_known or is_finding(snapshot, self._group, role)
-        due = due_marks(snapshot, self._group, has_found=self._has_found)
+        if self._found is None or not is_first(snapshot, self._group):
+            self._found = role if is_finding(snapshot, self._group, role) else None
+        due = due_marks(snapshot, self._group, self._found)
         for server, value in due.items() if session_proven(snapshot) else ():
             change = Change(server, found_mark(self._resource), value, kept=True)
             if await store_change(self._state, snapshot, self._resource, change):

@@ -564,6 +564,8 @@ def proven_resources(snapshot: Snapshot, record: Ownership) -> dict[str, str] | 
         # A name without a digest only tells a released group after a rename.
         started = {name: digest for name, digest in record.proven.items() if digest}
         record = record.model_copy(update={"proven": started})
+    if _has_no_grant_since_restore(snapshot, record):
+        return record.proven  # any status is from before the restore
     status = snapshot.group_status.get((record.owner or record.previous_owner or "", record.group))
     # An owner that has rebooted reports epoch 0 until it has stopped the group.
     is_rebooted = status is not None and status.epoch == 0 and bool(status.proven)
@@ -574,9 +576,13 @@ def proven_resources(snapshot: Snapshot, record: Ownership) -> dict[str, str] | 
     up = (r.name for r in seen if r.state == "active" and r.name in specified)
     found = {name: resource_digest(specified[name]) for name in up} | status.proven
     known = {**(record.proven or {}), **found}
-    if is_rebooted or record.epoch <= first_epoch(snapshot):  # the report may predate a restore
+    if is_rebooted:  # the report may predate a restore
         known |= {name: old for name, old in (record.proven or {}).items() if old == FROM_BACKUP}
     return {name: digest for name, digest in known.items() if name in specified}
+
+
+def _has_no_grant_since_restore(snapshot: Snapshot, record: Ownership) -> bool:
+    return 0 < record.epoch <= first_epoch(snapshot)
 
 
 def _next_command(case: GroupCase) -> tuple[str, bool]:

@@ -17,6 +17,7 @@ from reconciler.decide.servers.store_life import generation, has_old_records
 from reconciler.decide.snapshot import Snapshot
 
 FOUND, NOT_FOUND = "true", "false"
+"""Once the store has been restored, a plain `FOUND` is doubtful; see `_trusted_mark`."""
 _RESTORED = "the restored store does not know which server was the last primary"
 
 
@@ -108,8 +109,11 @@ def is_finding(snapshot: Snapshot, group: str, role: InstanceRole) -> bool:
     return not is_owner or snapshot.me not in _marks(snapshot, group)
 
 
-def due_marks(snapshot: Snapshot, group: str, *, has_found: bool) -> dict[str, str | None]:
-    """Return the marks to store after a monitor action on this server. None removes one."""
+def due_marks(snapshot: Snapshot, group: str, found: InstanceRole | None) -> dict[str, str | None]:
+    """Return the marks to store after a monitor action on this server. None removes one.
+
+    `found` is the role of the primary that this server has found, if any.
+    """
     if not instances.has_one_primary(snapshot, group):
         return {}
     marks = _marks(snapshot, group)
@@ -117,9 +121,11 @@ def due_marks(snapshot: Snapshot, group: str, *, has_found: bool) -> dict[str, s
         return dict.fromkeys(marks)
     if is_found(own := marks.get(snapshot.me)):
         return {}
-    if not has_found:
+    if found is None:
         return {} if own == NOT_FOUND else {snapshot.me: NOT_FOUND}
-    is_doubtful = _is_from_backup(snapshot, group) or has_old_records(snapshot)
+    # A failed primary may be what an earlier failover has left behind.
+    is_failed = found is not InstanceRole.PRIMARY
+    is_doubtful = is_failed or _is_from_backup(snapshot, group) or has_old_records(snapshot)
     return {snapshot.me: FOUND if is_doubtful else _trusted_mark(snapshot)}
 
 
@@ -179,7 +185,7 @@ def advice_for_first(snapshot: Snapshot, group: str) -> tuple[str, str] | None:
     if _is_primary_forgotten(snapshot, group):
         advice = "force the start on the last primary's server, or where the data is newest"
         is_old = _is_from_backup(snapshot, group) or found
-        return advice if is_old else f"{advice}; for a new database, on any server", force
+        return advice if is_old else f"{advice}; if no server has data yet, on any server", force
     if why_admin_chooses(snapshot, group):
         return "run a primary only on the server whose data to keep, then force the start", force
     online = (server for server in found if standing(snapshot, server) is Standing.ONLINE)

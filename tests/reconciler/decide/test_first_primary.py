@@ -8,6 +8,7 @@ import pytest
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import OperationKind, OperationPhase, Phase, StoreLife
 from reconciler.decide.records.agent_metadata import Attributes
+from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles.deleted import forget_deleted
 from reconciler.decide.roles.first_primary import (
     advice_for_first,
@@ -76,7 +77,7 @@ def restored(scene, generation=1, doubted=()):
 
 def test_only_a_database_that_may_be_new_may_start_on_any_server():
     scene = replicas()
-    assert "for a new database, on any server" in advice_for_first(restored(scene), "web")[0]
+    assert "on any server" in advice_for_first(restored(scene), "web")[0]
     attributes(scene, "n3", {"found-primary-pg": "true"})
     assert advice_for_first(restored(scene), "web")[0].endswith("where the data is newest")
 
@@ -93,10 +94,10 @@ def test_only_a_database_that_may_be_new_may_start_on_any_server():
 def test_a_mark_that_a_restore_put_in_doubt_stays_so(proven, doubted, later_generation, is_trusted):
     scene = Scene("n1").resource("pg", runs="primary-replica")
     scene.own(None, epoch=1 << COUNTER_BITS, proven=proven)
-    ((server, mark),) = due_marks(restored(scene, 1, doubted), "web", has_found=True).items()
+    ((server, mark),) = due_marks(restored(scene, 1, doubted), "web", InstanceRole.PRIMARY).items()
     recreated = attributes(replicas(), server, {"found-primary-pg": mark})
     assert awaits_choice(restored(recreated, later_generation), "web") is not is_trusted
-    assert not due_marks(restored(recreated, later_generation), "web", has_found=True)
+    assert not due_marks(restored(recreated, later_generation), "web", InstanceRole.PRIMARY)
 
 
 @pytest.mark.parametrize(

@@ -134,7 +134,7 @@ def no_need_for_the_restored_primary(patch: Patch) -> None:
 
 def no_doubt_about_an_old_status(patch: Patch) -> None:
     """The status of an owner from before a restore does not count as a promotion."""
-    patch.setattr("reconciler.decide.ownership.grant.FROM_BACKUP", "no digest has this value")
+    patch.setattr("reconciler.decide.ownership.grant._has_no_grant_since_restore", lambda *_: False)
 
 
 def no_wait_for_the_first_probes(patch: Patch) -> None:
@@ -288,11 +288,15 @@ GUARDS = (
     (no_wait_for_starting_replicas, failures.all_lose_power_and_the_primary_stays_off, ROLES),
     (no_adoption_of_a_primary, failures.running_primary_is_adopted, ROLES),
     (no_mark_of_a_found_primary, first_primary.found_primary_crashes_and_returns, ROLES),
-    (no_choice_after_a_restore, restores.last_owner_dies_during_a_restore, ROLES),
+    (no_choice_after_a_restore, first_primary.found_primary_was_replaced_since_the_backup, ROLES),
     (no_doubt_about_new_databases, restores.database_is_newer_than_the_backup, ROLES),
     (no_doubt_about_old_marks, restores.recovered_store_remembers_a_former_primary, ROLES),
     (no_need_for_the_restored_primary, restores.chosen_primary_fails_after_a_restore, ROLES),
-    (no_doubt_about_an_old_status, restores.last_owner_dies_during_a_restore, ROLES),
+    (
+        no_doubt_about_an_old_status,
+        restores.deletion_is_rolled_back_while_the_last_owner_is_dead,
+        ROLES,
+    ),
     (no_wait_for_the_first_probes, first_primary.monitor_of_the_found_primary_times_out, ROLES),
     (no_compare_of_scores, failures.score_falls_while_the_grant_travels, ROLES),
     (no_last_look_at_the_score, failures.score_falls_before_the_promotion, ROLES),

@@ -9,6 +9,8 @@ from tests.simulation.roles.first_primary import PAST_THE_BARRIER_S
 from tests.simulation.roles.steps import (
     ROLES,
     begin,
+    kill,
+    lines_since,
     power_on,
     reach,
     roles,
@@ -93,7 +95,7 @@ async def chosen_primary_fails_after_a_restore(cluster: SimCluster) -> None:
     await _nobody_is_promoted(cluster)
 
 
-async def last_owner_dies_during_a_restore(cluster: SimCluster) -> None:
+async def _lose_the_last_owner(cluster: SimCluster) -> None:
     """Its last status, which says that the primary has run, stays in the restored store."""
     saved, host = await _back_up_after_a_move(cluster), cluster.world.hosts["n3"]
     boot = host.boot_id
@@ -108,10 +110,34 @@ async def last_owner_dies_during_a_restore(cluster: SimCluster) -> None:
     await asyncio.sleep(60.0)
     await ask(cluster, OperationKind.CONFIRM_FENCE, "server/n3", boot_id=boot)
     await reach(cluster, "RR-", None)
+
+
+async def _no_other_replaces_the_chosen(cluster: SimCluster) -> None:
     cluster.world.database.hangs.add(("n2", "promote"))
     cluster.operate(OperationKind.START, "group/a", "n2", accepts_data_loss=True)
     await until(cluster, lambda: cluster.owner("a") == "n2", "n2 is chosen")
     await _nobody_is_promoted(cluster)
+
+
+async def last_owner_dies_during_a_restore(cluster: SimCluster) -> None:
+    await _lose_the_last_owner(cluster)
+    await _no_other_replaces_the_chosen(cluster)
+
+
+async def deletion_is_rolled_back_while_the_last_owner_is_dead(cluster: SimCluster) -> None:
+    await _lose_the_last_owner(cluster)
+    await _roll_back_a_deletion(cluster)
+    await reach(cluster, "RR-", None)
+    await _no_other_replaces_the_chosen(cluster)
+
+
+async def only_the_database_is_deleted_after_a_restore(cluster: SimCluster) -> None:
+    """The group's new owner reads its grant before the specs."""
+    await _restore_while_off(cluster, await _back_up_after_a_move(cluster))
+    resources = cluster.specs.resources
+    change(cluster, resources={name: one for name, one in resources.items() if name != NAME})
+    await until(cluster, lambda: bool(lines_since(cluster, 0, "activation_waits")), "a wait")
+    await reach(cluster, "---", "n1")
 
 
 async def database_is_deleted_and_rolled_back_after_a_restore(cluster: SimCluster) -> None:
@@ -129,9 +155,8 @@ async def recovered_store_remembers_a_former_primary(cluster: SimCluster) -> Non
     await _only_the_admin_promotes(cluster)
 
 
-async def database_is_newer_than_the_backup(cluster: SimCluster) -> None:
-    saved, specs = await _back_up_after_a_move(cluster), cluster.specs
-    own = cluster.keys.group("a")
+async def _apply_what_the_backup_lacks(cluster: SimCluster, saved: dict[str, bytes]) -> None:
+    specs, own = cluster.specs, cluster.keys.group("a")
     restore(cluster, {key: value for key, value in saved.items() if not key.startswith(own)}, 50)
     await asyncio.sleep(3.0)
     _delete_group(cluster)
@@ -140,6 +165,23 @@ async def database_is_newer_than_the_backup(cluster: SimCluster) -> None:
     await asyncio.sleep(30.0)
     expect(roles(cluster) == "---", "the restore has stopped the primary")
     change(cluster, resources=specs.resources, groups=specs.groups)
+
+
+async def database_is_newer_than_the_backup(cluster: SimCluster) -> None:
+    await _apply_what_the_backup_lacks(cluster, await _back_up_after_a_move(cluster))
+    await _only_the_admin_promotes(cluster)
+
+
+async def crashed_former_primary_is_found_after_a_restore(cluster: SimCluster) -> None:
+    """PAF reports the server that a failover has left behind as a failed primary."""
+    saved = await _back_up_after_a_move(cluster)
+    cluster.world.database.crashed.add("n1")
+    kill(cluster, "n1")
+    await asyncio.sleep(20.0)
+    await _apply_what_the_backup_lacks(cluster, saved)
+    await until_told(cluster, _ASKS_THE_ADMIN, within_s=330.0)
+    cluster.world.database.crashed.clear()
+    await reach(cluster, "RRR", None, within_s=330.0)
     await _only_the_admin_promotes(cluster)
 
 
@@ -149,4 +191,7 @@ STORIES = (
     (database_is_deleted_and_rolled_back_after_a_restore, ROLES),
     (recovered_store_remembers_a_former_primary, ROLES),
     (database_is_newer_than_the_backup, ROLES),
+    (crashed_former_primary_is_found_after_a_restore, ROLES),
+    (deletion_is_rolled_back_while_the_last_owner_is_dead, ROLES),
+    (only_the_database_is_deleted_after_a_restore, ROLES),
 )
