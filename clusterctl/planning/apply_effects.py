@@ -11,6 +11,7 @@ from clusterctl.views.stored import StoredRecords
 from reconciler.decide.effective_specs import specs_of
 from reconciler.decide.ownership.withheld import stopped_with
 from reconciler.decide.records import Phase, Wanted
+from reconciler.decide.roles.election import forced_start
 from reconciler.decide.snapshot import Specs
 from specs.spec_set import ObjectRef
 
@@ -40,8 +41,10 @@ def what_stays_down(
 
     A failed group is started again when its spec changes. A group that an operator stopped is not.
     """
-    found = []
+    found: list[str] = []
     old, new = specs_of(proposal.old, 0), specs_of(proposal.new, 0)
+    if old is not None and new is not None:
+        found += awaited_choices(records, old, new).values()
     for name in sorted({group for ref in given if (group := _group_of(ref, proposal))}):
         view = group_view(name, records)
         if view.wanted == Wanted.OFFLINE and view.phase is Phase.OFFLINE:
@@ -61,6 +64,20 @@ def what_stays_down(
             and proposal.new.resources[one].spec.group == name
         ]
     return tuple(found)
+
+
+def awaited_choices(records: StoredRecords, old: Specs, new: Specs) -> dict[str, str]:
+    """Map each group whose new database may wait for a forced start to a line that says so."""
+    if records.store_life is None or not records.store_life.generation:
+        return {}
+    return {
+        group: (
+            f"group/{group} waits for you to choose the primary of {cloned.promotable}, unless "
+            f"exactly one runs, because the store was once restored; next: {forced_start(group)}"
+        )
+        for group, cloned in sorted(new.cloned.items())
+        if cloned.one_primary and cloned.promotable not in old.resources_of(group)
+    }
 
 
 def _stopped_by_people(group: str, records: StoredRecords) -> tuple[str, ...]:

@@ -101,7 +101,8 @@ class Plan:
     @cached_property
     def stays_down(self) -> tuple[str, ...]:
         already = what_stays_down(self.request.given.objects, self.proposal, self.records)
-        return (*(hold.text for hold in self.holds if hold.code == STAYS_DOWN), *already)
+        held = (hold.text for hold in self.holds if hold.code == STAYS_DOWN)
+        return tuple(dict.fromkeys((*held, *already)))
 
     @property
     def consequences(self) -> tuple[str, ...]:

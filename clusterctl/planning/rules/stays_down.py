@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from clusterctl.forecast.preview import ImpactKind, coordinators_view
+from clusterctl.planning.apply_effects import awaited_choices
 from clusterctl.planning.rules.readiness_rules import reports_after
 from clusterctl.planning.rules.rule import Change, Entrance, Hold
 from clusterctl.views.readiness import unready
@@ -56,9 +57,13 @@ def check_stays_down(change: Change) -> Iterator[Hold]:
                 obstacles[server] = obstacles[server] or "it did not answer in time"
         if all(obstacles.values()):
             yield Hold(STAYS_DOWN, f"group/{group}", _text(group, obstacles, restarts=restarts))
-    for group in _successors(records, old, new):
+    successors = _successors(records, old, new)
+    for group in successors:
         if all((obstacles := _obstacles(after, future, group)).values()):
             yield Hold(STAYS_DOWN, f"group/{group}", _text(group, obstacles, restarts=True))
+    for group, text in awaited_choices(records, old, new).items():
+        if group in successors or (group in records.groups and records.groups[group].owner):
+            yield Hold(STAYS_DOWN, f"group/{group}", text)
 
 
 def _successors(records: StoredRecords, old: Specs, new: Specs) -> list[str]:

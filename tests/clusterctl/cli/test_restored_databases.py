@@ -1,0 +1,43 @@
+"""In a store that was once restored, `apply` says that a new database waits for a choice."""
+
+import pytest
+
+from reconciler.decide.records import StoreLife
+from tests.support.cli import instances
+from tests.support.cli.fixtures import KEYS, SPECS, FakeCluster
+
+REDIS = instances.DB.replace("pgsqlms", "redis")
+RENAMED = REDIS.replace("name: db}", "name: sql}").replace("group: db", "group: sql")
+CHOICE = "waits for you to choose the primary of pg"
+
+
+def restore(cluster: FakeCluster, generation: int) -> None:
+    cluster.put(KEYS.store_life, StoreLife(store_id="store", generation=generation))
+
+
+@pytest.mark.parametrize("generation", [0, 1])
+def test_the_rename_of_a_running_group_says_so(cluster: FakeCluster, generation: int) -> None:
+    cluster.monkeypatch.setattr(instances, "DB", REDIS)
+    restore(instances.with_db(cluster), generation)
+    file = cluster.file("all.yaml", f"{SPECS}---\n{RENAMED}")
+    assert cluster.run("plan", file, "--prune", "--stop").out.count(CHOICE) == generation
+    if generation:
+        told = cluster.run("apply", file, "--prune", "--stop")
+        assert told.code == 5
+        assert f"group/sql {CHOICE}" in told.err
+        assert "--yes" in told.err
+
+
+def test_an_unchanged_database_is_not_mentioned(cluster: FakeCluster) -> None:
+    restore(instances.with_db(cluster), 1)
+    changed = instances.DB.replace("10.77.2.101", "10.77.2.102")
+    told = cluster.run("plan", cluster.file("db.yaml", changed))
+    assert "db-ip" in told.out
+    assert CHOICE not in told.out
+
+
+def test_a_new_group_needs_no_confirmation(cluster: FakeCluster) -> None:
+    cluster.monkeypatch.setattr("clusterctl.client.agent_inquiry.REPLY_TIMEOUT_S", 0.01)
+    restore(cluster.applied(), 1)
+    told = cluster.run("apply", cluster.file("db.yaml", REDIS))
+    assert (told.code, (told.out + told.err).count(CHOICE)) == (0, 1)
