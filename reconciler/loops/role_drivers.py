@@ -36,6 +36,13 @@ ELIGIBLE_WITHIN_S = 60.0
 _AT_ONCE = DriftRule(0.0, "a restart that the role requires")
 
 
+def _require_role(state: AgentState, group: str, name: str) -> None:
+    """Raise `PermitExpired` if the role has left the specs, because a wait for it cannot end."""
+    resource = state.specs.resources_of(group).get(name) if state.specs else None
+    if resource is None or not isinstance(resource.spec, RoleSpec):
+        raise PermitExpired(f"{name} is no longer a primary-replica resource of group {group}")
+
+
 class _NoMigration:
     async def migrate(self, epoch: int, to: str, tell: Callable[[str], None]) -> bool:  # noqa: ARG002
         return False
@@ -126,6 +133,7 @@ class InstanceDriver(_NoMigration):
             if not first.is_open or is_stored or role is InstanceRole.FAILED:
                 return role
             permit.check()
+            _require_role(self._state, instance.group, instance.name)
             await self._state.clock.sleep(ELECTION_MONITOR_S)
         return InstanceRole.UNKNOWN
 
@@ -272,7 +280,7 @@ class RoleDriver(_NoMigration):
         state, until = self._state, self._state.clock.now() + ELIGIBLE_WITHIN_S
         while True:
             permit.check()
-            self._require_specified()
+            _require_role(state, self._group, self._name)
             instance = self._instance()
             if instance is None or instance.resource.spec.runs != PRIMARY_REPLICA:
                 why, until = "the instance to start", state.clock.now() + ELIGIBLE_WITHIN_S
@@ -288,13 +296,6 @@ class RoleDriver(_NoMigration):
                 raise ResourceError(f"timed out while waiting for {why}", retry=False)
             report(f"the promotion waits for {why}")
             await state.clock.sleep(POLL_S)
-
-    def _require_specified(self) -> None:
-        """Raise `PermitExpired` if the role has left the specs, because no instance will start."""
-        specs = self._state.specs
-        resource = specs.resources_of(self._group).get(self._name) if specs else None
-        if resource is None or not isinstance(resource.spec, RoleSpec):
-            raise PermitExpired(f"{self._name} no longer has a primary")
 
     async def _promote(self, instance: Instance, permit: Permit) -> str:
         """Promote the instance. Return what that still waits for, or "" once it is primary."""

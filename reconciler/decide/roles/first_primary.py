@@ -18,6 +18,8 @@ from reconciler.decide.snapshot import Snapshot
 
 FOUND, NOT_FOUND = "true", "false"
 """Once the store has been restored, a plain `FOUND` is doubtful; see `_trusted_mark`."""
+_FOUND_FAILED = f"{FOUND}@failed"
+"""A failed primary may be what an earlier failover has left behind."""
 _RESTORED = "the restored store does not know which server was the last primary"
 
 
@@ -62,6 +64,8 @@ def why_admin_chooses(snapshot: Snapshot, group: str) -> str | None:
         return _RESTORED
     if len(found := found_on(snapshot, group)) > 1:
         return f"{' and '.join(found)} were primaries before the cluster managed them"
+    if found and _marks(snapshot, group)[found[0]] == _FOUND_FAILED:
+        return f"the primary on {found[0]} had already failed, so its data may be outdated"
     return None
 
 
@@ -83,8 +87,8 @@ def _has_doubtful_mark(snapshot: Snapshot, group: str) -> bool:
 
     A recovered store keeps its marks, and they outlast a deletion of the resource.
     """
-    marks = _marks(snapshot, group).values()
-    return any(is_found(mark) and mark != _trusted_mark(snapshot) for mark in marks)
+    marks, current = _marks(snapshot, group).values(), (_trusted_mark(snapshot), _FOUND_FAILED)
+    return any(is_found(mark) and mark not in current for mark in marks)
 
 
 def _may_predate_restore(snapshot: Snapshot, group: str) -> bool:
@@ -123,9 +127,9 @@ def due_marks(snapshot: Snapshot, group: str, found: InstanceRole | None) -> dic
         return {}
     if found is None:
         return {} if own == NOT_FOUND else {snapshot.me: NOT_FOUND}
-    # A failed primary may be what an earlier failover has left behind.
-    is_failed = found is not InstanceRole.PRIMARY
-    is_doubtful = is_failed or _is_from_backup(snapshot, group) or has_old_records(snapshot)
+    if found is not InstanceRole.PRIMARY:
+        return {snapshot.me: _FOUND_FAILED}
+    is_doubtful = _is_from_backup(snapshot, group) or has_old_records(snapshot)
     return {snapshot.me: FOUND if is_doubtful else _trusted_mark(snapshot)}
 
 

@@ -6,6 +6,7 @@ from functools import partial
 import pytest
 
 from reconciler.decide.keys import Keys
+from reconciler.decide.ownership.grant import proven_resources
 from reconciler.decide.records import OperationKind, OperationPhase, Phase, StoreLife
 from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.records.roles import InstanceRole
@@ -73,6 +74,14 @@ def test_an_admin_chooses_after_a_restore_whatever_the_backup_says(proven):
 def restored(scene, generation=1, doubted=()):
     life = StoreLife(store_id="new", generation=generation, doubted=doubted)
     return replace(scene.snapshot(), store_life=Stored(life, 1, 1))
+
+
+def test_a_rebooted_owner_cannot_show_a_promotion_since_the_restore():
+    scene = replicas().own("n1", epoch=(1 << COUNTER_BITS) + 1, proven={"pg": "restored"})
+    status = scene.status("n1", 0).group_status["n1", "web"]
+    scene.group_status["n1", "web"] = status.model_copy(update={"proven": {"pg": "digest"}})
+    snapshot = restored(scene)
+    assert proven_resources(snapshot, snapshot.ownerships["web"].record) == {"pg": "restored"}
 
 
 def test_only_a_database_that_may_be_new_may_start_on_any_server():

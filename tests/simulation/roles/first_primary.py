@@ -254,6 +254,20 @@ async def primary_is_found_after_a_deletion(cluster: SimCluster) -> None:
     expect("post-promote" in actions(cluster, "n1"), "the replicas are told of the primary")
 
 
+async def database_is_renamed_during_its_first_probe(cluster: SimCluster) -> None:
+    cluster.world.database.notifies = False
+    cluster.world.database.unanswered.add("n2")
+    power_on(cluster)
+    await asyncio.sleep(20.0)
+    resources = dict(cluster.specs.resources)
+    old = resources.pop(NAME)
+    renamed = old.model_copy(update={"metadata": old.metadata.model_copy(update={"name": "new"})})
+    change(cluster, resources={**resources, "new": renamed})
+    await asyncio.sleep(3.0)
+    cluster.world.database.unanswered.clear()
+    await until(cluster, lambda: "new@n2" in cluster.world.hosts["n2"].active, "it starts", 120.0)
+
+
 async def _is_added_to_a_group_on(cluster: SimCluster, owner: str) -> None:
     resources = await _delete_database(cluster)
     # That consent is older than the database, so it does not apply to it.
@@ -333,6 +347,7 @@ STORIES = (
     (empty_primary_answers_first, ROLES),
     (first_run_is_remembered_after_a_stop, ROLES),
     (primary_is_found_after_a_deletion, ROLES),
+    (database_is_renamed_during_its_first_probe, ROLES),
     (running_group_moves_to_the_found_primary, ROLES),
     (primary_is_found_on_the_owner, ROLES),
     (found_primary_is_on_a_drained_server, ROLES),

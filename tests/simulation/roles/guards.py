@@ -7,8 +7,10 @@ import pytest
 
 from reconciler.decide.ownership import instance_needs, plan
 from reconciler.decide.records import Cause
+from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles import instances, unchecked
 from reconciler.decide.roles.derived import RoleSpec
+from reconciler.decide.roles.first_primary import due_marks
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops import group_slots, instance, role_drivers
 from reconciler.loops.roles import Roles
@@ -122,6 +124,17 @@ def no_doubt_about_new_databases(patch: Patch) -> None:
 def no_doubt_about_old_marks(patch: Patch) -> None:
     """A primary that was found before a restore may have been replaced since."""
     patch.setattr("reconciler.decide.roles.first_primary._has_doubtful_mark", lambda *_: False)
+
+
+def no_doubt_about_a_failed_primary(patch: Patch) -> None:
+    """A primary that had failed before it was found does not choose its server."""
+    due = "reconciler.loops.first_primary.due_marks"
+    patch.setattr(due, lambda *args: due_marks(*args[:2], args[2] and InstanceRole.PRIMARY))
+
+
+def no_end_of_a_wait_for_a_deleted_role(patch: Patch) -> None:
+    """A start does not wait for a database that was deleted or renamed."""
+    patch.setattr(role_drivers, "_require_role", lambda *_: None)
 
 
 def no_need_for_the_restored_primary(patch: Patch) -> None:
@@ -291,6 +304,16 @@ GUARDS = (
     (no_choice_after_a_restore, first_primary.found_primary_was_replaced_since_the_backup, ROLES),
     (no_doubt_about_new_databases, restores.database_is_newer_than_the_backup, ROLES),
     (no_doubt_about_old_marks, restores.recovered_store_remembers_a_former_primary, ROLES),
+    (
+        no_doubt_about_a_failed_primary,
+        restores.crashed_former_primary_is_found_after_a_rollback,
+        ROLES,
+    ),
+    (
+        no_end_of_a_wait_for_a_deleted_role,
+        first_primary.database_is_renamed_during_its_first_probe,
+        ROLES,
+    ),
     (no_need_for_the_restored_primary, restores.chosen_primary_fails_after_a_restore, ROLES),
     (
         no_doubt_about_an_old_status,

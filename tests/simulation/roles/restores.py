@@ -136,7 +136,7 @@ async def only_the_database_is_deleted_after_a_restore(cluster: SimCluster) -> N
     await _restore_while_off(cluster, await _back_up_after_a_move(cluster))
     resources = cluster.specs.resources
     change(cluster, resources={name: one for name, one in resources.items() if name != NAME})
-    await until(cluster, lambda: bool(lines_since(cluster, 0, "activation_waits")), "a wait")
+    await until(cluster, lambda: bool(lines_since(cluster, 0, "pg is no longer")), "a late read")
     await reach(cluster, "---", "n1")
 
 
@@ -172,17 +172,32 @@ async def database_is_newer_than_the_backup(cluster: SimCluster) -> None:
     await _only_the_admin_promotes(cluster)
 
 
-async def crashed_former_primary_is_found_after_a_restore(cluster: SimCluster) -> None:
+async def _leave_a_crashed_primary(cluster: SimCluster) -> None:
     """PAF reports the server that a failover has left behind as a failed primary."""
-    saved = await _back_up_after_a_move(cluster)
     cluster.world.database.crashed.add("n1")
     kill(cluster, "n1")
     await asyncio.sleep(20.0)
+
+
+async def crashed_former_primary_is_found_after_a_restore(cluster: SimCluster) -> None:
+    saved = await _back_up_after_a_move(cluster)
+    await _leave_a_crashed_primary(cluster)
     await _apply_what_the_backup_lacks(cluster, saved)
-    await until_told(cluster, _ASKS_THE_ADMIN, within_s=330.0)
+    await until_told(cluster, "n1 had already failed", within_s=330.0)
+    await reach(cluster, "-RR", None)
+    cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
+    await reach(cluster, "-RP", "n3")
+
+
+async def crashed_former_primary_is_found_after_a_rollback(cluster: SimCluster) -> None:
+    await _back_up_after_a_move(cluster)
+    await _leave_a_crashed_primary(cluster)
+    await _roll_back_a_deletion(cluster)
+    await asyncio.sleep(20.0)
     cluster.world.database.crashed.clear()
-    await reach(cluster, "RRR", None, within_s=330.0)
-    await _only_the_admin_promotes(cluster)
+    await until(cluster, lambda: roles(cluster)[0] != "-", "n1 starts", 330.0)
+    await _nobody_is_promoted(cluster)
+    await until_told(cluster, "n1 had already failed")
 
 
 STORIES = (
@@ -192,6 +207,7 @@ STORIES = (
     (recovered_store_remembers_a_former_primary, ROLES),
     (database_is_newer_than_the_backup, ROLES),
     (crashed_former_primary_is_found_after_a_restore, ROLES),
+    (crashed_former_primary_is_found_after_a_rollback, ROLES),
     (deletion_is_rolled_back_while_the_last_owner_is_dead, ROLES),
     (only_the_database_is_deleted_after_a_restore, ROLES),
 )
