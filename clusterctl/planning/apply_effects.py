@@ -25,7 +25,9 @@ def forecast(proposal: Proposal, records: StoredRecords, wall: float) -> tuple[I
     if old is None or new is None or not proposal.changes:
         return ()
     # A pause only delays the effects, and it may end automatically.
-    effects = preview(replace(records, pauses={}), old, new, wall)
+    predicted = preview(replace(records, pauses={}), old, new, wall)
+    choices = awaited_choices(records, old, new)
+    effects = (_without_start(one) if one.group in choices else one for one in predicted)
     return tuple(
         replace(one, kind=ImpactKind.LATER, text=f"after the pause, {one.text}")
         if pause_for(records, f"group/{one.group}")
@@ -43,7 +45,7 @@ def what_stays_down(
     """
     found: list[str] = []
     old, new = specs_of(proposal.old, 0), specs_of(proposal.new, 0)
-    if old is not None and new is not None:
+    if new is not None:
         found += awaited_choices(records, old, new).values()
     for name in sorted({group for ref in given if (group := _group_of(ref, proposal))}):
         view = group_view(name, records)
@@ -66,18 +68,31 @@ def what_stays_down(
     return tuple(found)
 
 
-def awaited_choices(records: StoredRecords, old: Specs, new: Specs) -> dict[str, str]:
+def awaited_choices(records: StoredRecords, old: Specs | None, new: Specs) -> dict[str, str]:
     """Map each group whose new database may wait for a forced start to a line that says so."""
     if records.store_life is None or not records.store_life.generation:
         return {}
-    return {
-        group: (
-            f"group/{group} waits for you to choose the primary of {cloned.promotable}, unless "
-            f"exactly one runs, because the store was once restored; next: {forced_start(group)}"
+    found = {}
+    for group, cloned in sorted(new.cloned.items()):
+        before = old.cloned.get(group) if old else None
+        is_known = before and before.one_primary and before.promotable == cloned.promotable
+        if is_known or not cloned.one_primary:
+            continue
+        remedy = f"run `{forced_start(group)}`"
+        if group in records.groups and records.groups[group].owner:
+            remedy = f"stop the group and run `{forced_start(group)}`"
+        found[group] = (
+            f"group/{group}: the store was once restored, so {cloned.promotable} starts by itself "
+            f"only if exactly one primary already runs; otherwise {remedy}"
         )
-        for group, cloned in sorted(new.cloned.items())
-        if cloned.one_primary and cloned.promotable not in old.resources_of(group)
-    }
+    return found
+
+
+def _without_start(effect: Impact) -> Impact:
+    """Withdraw a predicted start, because the server with the data is not known."""
+    if effect.stops_on or effect.servers or not effect.starts_on:
+        return effect
+    return Impact(effect.group, "the server of its primary is not known yet")
 
 
 def _stopped_by_people(group: str, records: StoredRecords) -> tuple[str, ...]:

@@ -8,7 +8,7 @@ from tests.support.cli.fixtures import KEYS, SPECS, FakeCluster
 
 REDIS = instances.DB.replace("pgsqlms", "redis")
 RENAMED = REDIS.replace("name: db}", "name: sql}").replace("group: db", "group: sql")
-CHOICE = "waits for you to choose the primary of pg"
+CHOICE = "the store was once restored, so pg starts by itself only if"
 
 
 def restore(cluster: FakeCluster, generation: int) -> None:
@@ -20,11 +20,13 @@ def test_the_rename_of_a_running_group_says_so(cluster: FakeCluster, generation:
     cluster.monkeypatch.setattr(instances, "DB", REDIS)
     restore(instances.with_db(cluster), generation)
     file = cluster.file("all.yaml", f"{SPECS}---\n{RENAMED}")
-    assert cluster.run("plan", file, "--prune", "--stop").out.count(CHOICE) == generation
+    planned = cluster.run("plan", file, "--prune", "--stop").out
+    assert planned.count(CHOICE) == generation
+    assert planned.count("group/sql: starts on n1") == 1 - generation
     if generation:
         told = cluster.run("apply", file, "--prune", "--stop")
         assert told.code == 5
-        assert f"group/sql {CHOICE}" in told.err
+        assert f"group/sql: {CHOICE}" in told.err
         assert "--yes" in told.err
 
 
@@ -34,6 +36,16 @@ def test_an_unchanged_database_is_not_mentioned(cluster: FakeCluster) -> None:
     told = cluster.run("plan", cluster.file("db.yaml", changed))
     assert "db-ip" in told.out
     assert CHOICE not in told.out
+
+
+def test_a_running_group_must_stop_for_the_choice(cluster: FakeCluster) -> None:
+    cluster.monkeypatch.setattr("clusterctl.client.agent_inquiry.REPLY_TIMEOUT_S", 0.01)
+    cluster.applied().online()
+    restore(cluster, 1)
+    database = REDIS.split("---\n")[1].replace("group: db", "group: web")
+    told = cluster.run("apply", cluster.file("db.yaml", database))
+    assert (told.code, told.err.count(CHOICE)) == (5, 1)
+    assert "otherwise stop the group and run" in told.err
 
 
 def test_a_new_group_needs_no_confirmation(cluster: FakeCluster) -> None:

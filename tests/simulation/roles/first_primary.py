@@ -126,6 +126,16 @@ async def primary_is_found_during_the_notifications(cluster: SimCluster) -> None
     expect("promote" not in actions(cluster, "n1"), "n1 is never promoted")
 
 
+async def crashed_primary_has_the_newest_data(cluster: SimCluster) -> None:
+    cluster.world.database.crashed.add("n3")
+    power_on(cluster)
+    await until_told(cluster, "if n3 was the last primary, start it by hand", within_s=330.0)
+    runs_already(cluster, "n3")
+    cluster.operate(OperationKind.CLEAR, "group/a")
+    await reach(cluster, "RRP", None, within_s=330.0)
+    await _choose(cluster, "n3")
+
+
 async def _boot_with_n3_drained(cluster: SimCluster) -> None:
     for server in ("n1", "n2"):
         cluster.set_power(server, True)
@@ -358,5 +368,6 @@ STORIES = (
     (agent_of_the_found_primary_is_late, ROLES),
     (found_primary_crashes_and_returns, ROLES),
     (admin_gives_up_the_found_primary, ROLES),
+    (crashed_primary_has_the_newest_data, ROLES),
     (primary_is_found_during_the_notifications, ROLES),
 )
