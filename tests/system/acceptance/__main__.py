@@ -16,7 +16,8 @@ from tests.system.acceptance import selection
 from tests.system.acceptance.columns import COLUMNS
 from tests.system.acceptance.jobs import Job, pytest_job, run_all, scenario_job
 from tests.system.acceptance.pair_columns import NEED_THREE, PAIR_COLUMNS
-from tests.system.acceptance.role_columns import RESTORE, ROLE_COLUMNS
+from tests.system.acceptance.restored import RESTORE
+from tests.system.acceptance.role_columns import ROLE_COLUMNS
 from tests.system.acceptance.rolling_upgrade import RELEASE, has_release
 from tests.system.acceptance.rows import ROWS
 from tests.system.acceptance.scenario import Scenario

@@ -7,6 +7,7 @@ for the cluster to recover by itself, and asks the judge.
 from collections.abc import Callable
 
 from tests.system.acceptance.cluster import Cluster, Failed, other
+from tests.system.acceptance.restored import keeping_primaries
 
 Event = Callable[[Cluster, str], None]
 
@@ -62,16 +63,18 @@ def pause(cluster: Cluster, server: str) -> None:
 def rename(cluster: Cluster, server: str) -> None:
     """Groups, resources and monitors get new names while each mirror's secondary is stale."""
     _isolate_secondaries(cluster)
-    cluster.suffix = f"-r{cluster.status()['revision']}"
-    cluster.apply(cluster.all_specs(), "--prune", *_STOPPING)
+    with keeping_primaries(cluster):
+        cluster.suffix = f"-r{cluster.status()['revision']}"
+        cluster.apply(cluster.all_specs(), "--prune", *_STOPPING)
     _rejoin_secondaries(cluster)
 
 
 def rollback(cluster: Cluster, server: str) -> None:
     """A mistaken `apply` removes all groups while the secondaries are stale, and is rolled back."""
     _isolate_secondaries(cluster)
-    cluster.apply(_UNRELATED, "--prune", *_STOPPING)
-    cluster.ctl("rollback", *_STOPPING)
+    with keeping_primaries(cluster):
+        cluster.apply(_UNRELATED, "--prune", *_STOPPING)
+        cluster.ctl("rollback", *_STOPPING)
     _rejoin_secondaries(cluster)
 
 

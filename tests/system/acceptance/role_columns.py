@@ -1,16 +1,14 @@
 """Events for rows with a primary and replicas. A row names them in `more_columns`."""
 
-import contextlib
 import os
 import signal
-from collections.abc import Iterator
 
 from tests.support.processes import pids_of
 from tests.system.acceptance.cluster import PAIR, Cluster, Failed, other
 from tests.system.acceptance.columns import Event
+from tests.system.acceptance.restored import RESTORE, choose_primary
 from tests.system.acceptance.rows.row import Row
 
-RESTORE = "store-restore"
 _BACKUP = "/srv/store.backup"
 
 
@@ -66,20 +64,9 @@ def store_restore(cluster: Cluster, server: str) -> None:
     cluster.shell("n1", "clusterctl store restored --yes-i-mean demo")
     cluster.is_restored = True
     for row in _concerned(cluster):
-        _choose_primary(cluster, row, primary)
+        choose_primary(cluster, row, primary)
     for name in (server, primary) if cluster.servers == PAIR else ():
         _drill(cluster, name)
-
-
-@contextlib.contextmanager
-def keeping_primaries(cluster: Cluster) -> Iterator[None]:
-    """In a restored store, the admin chooses the primary of a database that is created again."""
-    is_asked = cluster.is_restored and cluster.event in ("rename", "rollback")
-    rows = [row for row in cluster.rows if is_asked and RESTORE in row.more_columns]
-    primaries = {row: cluster.owner(row) for row in rows}
-    yield
-    for row, server in primaries.items():
-        _choose_primary(cluster, row, server)
 
 
 def _drill(cluster: Cluster, server: str) -> None:
@@ -90,24 +77,6 @@ def _drill(cluster: Cluster, server: str) -> None:
     cluster.intend_shutdown(server, forced=True)
     cluster.ctl("fence", "drill", server, "--yes-i-mean", server)
     cluster.ctl("undrain", server)
-
-
-def _choose_primary(cluster: Cluster, row: Row, server: str) -> None:
-    group = f"group/{cluster.group(row)}"
-
-    def why_not_blocked() -> list[str]:
-        said = " ".join(cluster.ctl("why", group).stdout.split())
-        return [] if "blocked" in said and "the last primary" in said else [said]
-
-    def why_not_started() -> list[str]:
-        done = cluster.ctl("start", group, "--to", server, "--accept-data-loss", check=False)
-        return [done.stderr] if done.returncode else []
-
-    cluster.wait(why_not_blocked)
-    if row.after_restore:
-        cluster.shell(server, row.after_restore)
-        cluster.ctl("clear", group)
-    cluster.wait(why_not_started)  # refused until the agent has reported a score or a primary
 
 
 ROLE_COLUMNS: dict[str, Event] = {

@@ -20,7 +20,7 @@ from tests.system.acceptance.cluster import PAIR, Cluster, Failed
 from tests.system.acceptance.columns import COLUMNS, HARMLESS, HISTORY
 from tests.system.acceptance.installation import running
 from tests.system.acceptance.pair_columns import PAIR_COLUMNS
-from tests.system.acceptance.role_columns import ROLE_COLUMNS, keeping_primaries
+from tests.system.acceptance.role_columns import ROLE_COLUMNS
 from tests.system.acceptance.rolling_upgrade import rolling_upgrade, unpack_release
 from tests.system.acceptance.rows import ROWS
 from tests.system.acceptance.site_columns import SITE_COLUMNS
@@ -103,8 +103,7 @@ def _step(cluster: Cluster, event: str, server: str, gathered: Sequence[str]) ->
         with cluster.undisturbed():
             EVENTS[event](cluster, server)
     else:
-        with keeping_primaries(cluster):
-            EVENTS[event](cluster, server)
+        EVENTS[event](cluster, server)
         cluster.settle()
     cluster.say(f"{event}: passed")
 

@@ -9,11 +9,11 @@ from tests.system.acceptance.rows.services import SERVICES
 from tests.system.acceptance.rows.stores import STORES
 
 LABS = {
+    "stores": STORES,
+    "replication": REPLICATION,
     "mirrored": MIRRORED,
     "services": SERVICES,
-    "stores": STORES,
     "instances": INSTANCES,
-    "replication": REPLICATION,
 }
-"""The rows that share a lab in the whole table."""
+"""The rows that share a lab in the whole table. The longest labs start first."""
 ROWS = {row.name: row for row in chain(*LABS.values())}
