@@ -89,10 +89,10 @@ def awaited_choices(records: StoredRecords, old: Specs | None, new: Specs) -> di
 
 
 def _without_start(effect: Impact) -> Impact:
-    """Withdraw a predicted start, because the server with the data is not known."""
-    if effect.stops_on or effect.servers or not effect.starts_on:
+    """Withdraw the server of a whole group's start, because the one with the data is not known."""
+    if effect.stops_on or effect.servers or effect.resources or not effect.starts_on:
         return effect
-    return Impact(effect.group, "the server of its primary is not known yet")
+    return Impact(effect.group, "starts where its primary runs or is chosen")
 
 
 def _stopped_by_people(group: str, records: StoredRecords) -> tuple[str, ...]:

@@ -46,6 +46,10 @@ def test_a_running_group_must_stop_for_the_choice(cluster: FakeCluster) -> None:
     told = cluster.run("apply", cluster.file("db.yaml", database))
     assert (told.code, told.err.count(CHOICE)) == (5, 1)
     assert "otherwise stop the group and run" in told.err
+    # `--wait` follows the resources that an effect names.
+    assert (
+        "group/web: pg starts on n1" in cluster.run("plan", cluster.file("db.yaml", database)).out
+    )
 
 
 def test_a_new_group_needs_no_confirmation(cluster: FakeCluster) -> None:

@@ -129,11 +129,11 @@ async def primary_is_found_during_the_notifications(cluster: SimCluster) -> None
 async def crashed_primary_has_the_newest_data(cluster: SimCluster) -> None:
     cluster.world.database.crashed.add("n3")
     power_on(cluster)
-    await until_told(cluster, "if n3 was the last primary, start it by hand", within_s=330.0)
+    await until_told(cluster, "if n3 was the last primary, first start the", within_s=330.0)
     runs_already(cluster, "n3")
-    cluster.operate(OperationKind.CLEAR, "group/a")
-    await reach(cluster, "RRP", None, within_s=330.0)
-    await _choose(cluster, "n3")
+    await asyncio.sleep(5.0)
+    cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
+    await reach(cluster, "RRP", "n3")
 
 
 async def _boot_with_n3_drained(cluster: SimCluster) -> None:
