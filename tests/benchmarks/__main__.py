@@ -153,7 +153,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
     parser.add_argument("--keep", action="store_true", help="give these runs a section of the page")
     parser.add_argument("--page-only", action="store_true", help="write the page of what is kept")
     if parser.parse_args(argv).page:
-        parser.set_defaults(runs=3, seconds=10.0)
+        parser.set_defaults(runs=3)
     options = parser.parse_args(argv)
     if options.keep and (options.page or not (options.names or options.soak)):
         parser.error("--keep needs a NAME or --soak, and goes without --page")

@@ -8,11 +8,13 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from clusterctl.bootstrap.store_lead import LOOK_EVERY_S
 from clusterctl.lab.demo.story import Lab
 from tests.benchmarks import machine, place, scale
 
 GROUPS, OWNER = 10, "n1"
-SECONDS = 15.0
+SECONDS = LOOK_EVERY_S
+"""A shorter measurement would either miss the check of etcd's leadership or overweight it."""
 SETTLE_S = 5.0
 ONLINE_S = 120.0
 PARTS = {"reconciler.agent": "agent", "reconciler.pulse": "pulse", "reconciler.probe": "probe"}
