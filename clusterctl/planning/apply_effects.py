@@ -26,8 +26,11 @@ def forecast(proposal: Proposal, records: StoredRecords, wall: float) -> tuple[I
         return ()
     # A pause only delays the effects, and it may end automatically.
     predicted = preview(replace(records, pauses={}), old, new, wall)
-    choices = awaited_choices(records, old, new)
-    effects = (_without_start(one) if one.group in choices else one for one in predicted)
+    leader = new.relations.bundle_of
+    awaited = {leader(group) for group in awaited_choices(records, old, new)}
+    added = _new_databases(old, new)
+    effects = (_without_start(one) if leader(one.group) in awaited else one for one in predicted)
+    effects = (_with_possible_move(one, added.get(one.group)) for one in effects)
     return tuple(
         replace(one, kind=ImpactKind.LATER, text=f"after the pause, {one.text}")
         if pause_for(records, f"group/{one.group}")
@@ -73,26 +76,41 @@ def awaited_choices(records: StoredRecords, old: Specs | None, new: Specs) -> di
     if records.store_life is None or not records.store_life.generation:
         return {}
     found = {}
-    for group, cloned in sorted(new.cloned.items()):
-        before = old.cloned.get(group) if old else None
-        is_known = before and before.one_primary and before.promotable == cloned.promotable
-        if is_known or not cloned.one_primary:
-            continue
+    for group, database in _new_databases(old, new).items():
         remedy = f"run `{forced_start(group)}`"
         if group in records.groups and records.groups[group].owner:
             remedy = f"stop the group and run `{forced_start(group)}`"
         found[group] = (
-            f"group/{group}: the store was once restored, so {cloned.promotable} starts by itself "
+            f"group/{group}: the store was once restored, so {database} starts by itself "
             f"only if exactly one primary already runs; otherwise {remedy}"
         )
     return found
+
+
+def _new_databases(old: Specs | None, new: Specs) -> dict[str, str]:
+    """Map each group to its `primary-replica` resource, if the old specs lack that."""
+    found = {}
+    for group, cloned in sorted(new.cloned.items()):
+        before = old.cloned.get(group) if old else None
+        is_known = before and before.one_primary and before.promotable == cloned.promotable
+        if cloned.one_primary and not is_known:
+            found[group] = cloned.promotable
+    return found
+
+
+def _with_possible_move(effect: Impact, database: str | None) -> Impact:
+    """Say that a running group follows the primary, which no agent has looked for yet."""
+    if effect.kind is not ImpactKind.START or effect.servers or database not in effect.resources:
+        return effect
+    move = f"the whole group moves if the primary of {database} runs on another server"
+    return replace(effect, text=f"{effect.text}; {move}")
 
 
 def _without_start(effect: Impact) -> Impact:
     """Withdraw the server of a whole group's start, because the one with the data is not known."""
     if effect.stops_on or effect.servers or effect.resources or not effect.starts_on:
         return effect
-    return Impact(effect.group, "starts where its primary runs or is chosen")
+    return Impact(effect.group, "starts where the primary runs or is chosen")
 
 
 def _stopped_by_people(group: str, records: StoredRecords) -> tuple[str, ...]:

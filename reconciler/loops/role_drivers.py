@@ -146,7 +146,9 @@ class InstanceDriver(_NoMigration):
             return
         if not instance.may_recover() or not await instance.demote(Intent()):
             text = "it has crashed as a primary, and its agent cannot start it as a replica"
-            raise ResourceError(f"{text}; copy its data from the present primary", retry=False)
+            # Until another server is promoted, this one may have the only copy of its last writes.
+            advice = "only if another server has taken over, copy its data from the present primary"
+            raise ResourceError(f"{text}; {advice}", retry=False)
 
     def _take_over(self, epoch: int) -> None:
         instance = self._instance

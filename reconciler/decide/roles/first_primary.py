@@ -191,7 +191,10 @@ def advice_for_first(snapshot: Snapshot, group: str) -> tuple[str, str] | None:
         is_old = _is_from_backup(snapshot, group) or found
         return advice if is_old else f"{advice}; if no server has data yet, on any server", force
     if len(found) == 1 and why_admin_chooses(snapshot, group):
-        advice = f"if {found[0]} was the last primary, first start the database there by hand"
+        advice = (
+            f"if {found[0]} was the last primary, first start the database there by hand, "
+            f"and run `clusterctl clear group/{group}`"
+        )
         return f"force the start where the data is newest; {advice}", force
     if why_admin_chooses(snapshot, group):
         return "run a primary only on the server whose data to keep, then force the start", force

@@ -8,6 +8,17 @@ from tests.support.cli.fixtures import KEYS, SPECS, FakeCluster
 
 REDIS = instances.DB.replace("pgsqlms", "redis")
 RENAMED = REDIS.replace("name: db}", "name: sql}").replace("group: db", "group: sql")
+APP = """\
+apiVersion: clusterctl/v1
+kind: Group
+metadata: {name: app}
+spec: {servers: [n1, n2, n3], with: [{group: db}]}
+---
+apiVersion: clusterctl/v1
+kind: Resource
+metadata: {name: app-ip}
+spec: {group: app, type: floating-ip, address: 10.77.2.109/24}
+"""
 CHOICE = "the store was once restored, so pg starts by itself only if"
 
 
@@ -57,3 +68,24 @@ def test_a_new_group_needs_no_confirmation(cluster: FakeCluster) -> None:
     restore(cluster.applied(), 1)
     told = cluster.run("apply", cluster.file("db.yaml", REDIS))
     assert (told.code, (told.out + told.err).count(CHOICE)) == (0, 1)
+
+
+@pytest.mark.parametrize("generation", [0, 1])
+def test_a_running_group_may_move_to_the_primary(cluster: FakeCluster, generation: int) -> None:
+    cluster.monkeypatch.setattr("clusterctl.client.agent_inquiry.REPLY_TIMEOUT_S", 0.01)
+    cluster.applied().online()
+    restore(cluster, generation)
+    database = REDIS.split("---\n")[1].replace("group: db", "group: web")
+    planned = cluster.run("plan", cluster.file("db.yaml", database)).out
+    assert planned.count("the whole group moves") == 1
+    assert "pg starts on n1; the whole group moves if the primary of pg runs on another" in planned
+
+
+@pytest.mark.parametrize("generation", [0, 1])
+def test_a_colocated_group_waits_for_the_choice(cluster: FakeCluster, generation: int) -> None:
+    cluster.monkeypatch.setattr("clusterctl.client.agent_inquiry.REPLY_TIMEOUT_S", 0.01)
+    cluster.applied().online()
+    restore(cluster, generation)
+    planned = cluster.run("plan", cluster.file("db.yaml", f"{REDIS}---\n{APP}")).out
+    assert planned.count("group/app: starts on n1") == 1 - generation
+    assert planned.count("group/app: starts where the primary runs or is chosen") == generation

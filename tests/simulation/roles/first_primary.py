@@ -130,7 +130,12 @@ async def crashed_primary_has_the_newest_data(cluster: SimCluster) -> None:
     cluster.world.database.crashed.add("n3")
     power_on(cluster)
     await until_told(cluster, "if n3 was the last primary, first start the", within_s=330.0)
+    await until_told(cluster, "and run `clusterctl clear group/a`")
+    await asyncio.sleep(200.0)  # by the time an admin acts, the backoff of n3's instance is long
     runs_already(cluster, "n3")
+    early = await ask(cluster, OperationKind.START, "group/a", "n3", accepts_data_loss=True)
+    expect("only if another server has taken over" in str(early.result), f"safe advice: {early}")
+    cluster.operate(OperationKind.CLEAR, "group/a")
     await asyncio.sleep(5.0)
     cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
     await reach(cluster, "RRP", "n3")
