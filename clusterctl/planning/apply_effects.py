@@ -99,11 +99,12 @@ def _new_databases(old: Specs | None, new: Specs) -> dict[str, str]:
 
 
 def _with_possible_move(effect: Impact, database: str | None) -> Impact:
-    """Say that a running group follows the primary, which no agent has looked for yet."""
+    """Mark the start of a new database as an interruption: its group follows a found primary."""
     if effect.kind is not ImpactKind.START or effect.servers or database not in effect.resources:
         return effect
     move = f"the whole group moves if the primary of {database} runs on another server"
-    return replace(effect, text=f"{effect.text}; {move}")
+    # Without `starts_on`, no outage is estimated or reported for a move that may not happen.
+    return replace(effect, text=f"{effect.text}; {move}", stops_on=effect.starts_on, starts_on=None)
 
 
 def _without_start(effect: Impact) -> Impact:

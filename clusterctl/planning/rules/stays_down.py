@@ -34,7 +34,8 @@ def check_stays_down(change: Change) -> Iterator[Hold]:
         return
     present = _with_reports(records, records.server_readiness)
     future = _with_reports(records, reports_after(proposal, records, change.survey))
-    stopping = {one.group: one for one in change.effects if one.stops_on and not one.servers}
+    certain = (one for one in change.effects if one.kind is not ImpactKind.START)
+    stopping = {one.group: one for one in certain if one.stops_on and not one.servers}
     for group in sorted(old.groups.keys() & new.groups.keys() & records.groups.keys()):
         owned, stop = records.groups[group], stopping.get(group)
         if owned.owner is None or owned.wanted is Wanted.OFFLINE or is_instance(group):

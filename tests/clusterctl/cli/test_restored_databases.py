@@ -78,7 +78,10 @@ def test_a_running_group_may_move_to_the_primary(cluster: FakeCluster, generatio
     database = REDIS.split("---\n")[1].replace("group: db", "group: web")
     planned = cluster.run("plan", cluster.file("db.yaml", database)).out
     assert planned.count("the whole group moves") == 1
+    assert "downtime" not in planned
     assert "pg starts on n1; the whole group moves if the primary of pg runs on another" in planned
+    told = cluster.run("apply", cluster.file("db.yaml", database), *["--yes"] * generation)
+    assert (told.code, told.err.count("the whole group moves")) == (0, 1)
 
 
 @pytest.mark.parametrize("generation", [0, 1])
