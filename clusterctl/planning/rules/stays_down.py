@@ -4,10 +4,10 @@ The change is not refused, because a report may be wrong, or somebody may be abo
 is missing.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 
-from clusterctl.forecast.preview import ImpactKind, coordinators_view
+from clusterctl.forecast.preview import Impact, ImpactKind, coordinators_view
 from clusterctl.planning.apply_effects import awaited_choices
 from clusterctl.planning.rules.readiness_rules import reports_after
 from clusterctl.planning.rules.rule import Change, Entrance, Hold
@@ -34,8 +34,7 @@ def check_stays_down(change: Change) -> Iterator[Hold]:
         return
     present = _with_reports(records, records.server_readiness)
     future = _with_reports(records, reports_after(proposal, records, change.survey))
-    certain = (one for one in change.effects if one.kind is not ImpactKind.START)
-    stopping = {one.group: one for one in certain if one.stops_on and not one.servers}
+    stopping = main_stops(change.effects)
     for group in sorted(old.groups.keys() & new.groups.keys() & records.groups.keys()):
         owned, stop = records.groups[group], stopping.get(group)
         if owned.owner is None or owned.wanted is Wanted.OFFLINE or is_instance(group):
@@ -65,6 +64,12 @@ def check_stays_down(change: Change) -> Iterator[Hold]:
     for group, text in awaited_choices(records, old, new).items():
         if group in successors or (group in records.groups and records.groups[group].owner):
             yield Hold(STAYS_DOWN, f"group/{group}", text)
+
+
+def main_stops(effects: Iterable[Impact]) -> dict[str, Impact]:
+    """Map each group to an effect that stops it. A restart counts first: it needs a server."""
+    ordered = sorted(effects, key=lambda one: bool(one.starts_on))
+    return {one.group: one for one in ordered if one.stops_on and not one.servers}
 
 
 def _successors(records: StoredRecords, old: Specs, new: Specs) -> list[str]:

@@ -2,6 +2,8 @@
 
 import pytest
 
+from clusterctl.forecast.preview import Impact, ImpactKind
+from clusterctl.planning.rules.stays_down import main_stops
 from reconciler.decide.records import StoreLife
 from tests.support.cli import instances
 from tests.support.cli.fixtures import KEYS, SPECS, FakeCluster
@@ -92,3 +94,10 @@ def test_a_colocated_group_waits_for_the_choice(cluster: FakeCluster, generation
     planned = cluster.run("plan", cluster.file("db.yaml", f"{REDIS}---\n{APP}")).out
     assert planned.count("group/app: starts on n1") == 1 - generation
     assert planned.count("group/app: starts where the primary runs or is chosen") == generation
+
+
+@pytest.mark.parametrize("kind", [ImpactKind.START, ImpactKind.LATER])
+def test_a_possible_move_does_not_hide_a_restart(kind: ImpactKind) -> None:
+    restart = Impact("web", "restarts", stops_on="n1", starts_on="n1", resources=("web-ip",))
+    move = Impact("web", "may move", kind=kind, stops_on="n1", resources=("pg",))
+    assert main_stops([restart, move]) == {"web": restart}
