@@ -142,6 +142,8 @@ class ApplyDialog:
         self._say(map(str, plan.warnings))
         self._say(render.plan_lines(plan, self._estimates, self._cli.style))
         question = "This change stops running resources. Apply it?"
+        if plan.only_may_interrupt:
+            question = "This change may stop running resources. Apply it?"
         if plan.holds:
             question = "Apply the change despite these consequences?"
         if not click.confirm(question, err=True):

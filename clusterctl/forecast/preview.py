@@ -49,6 +49,7 @@ class ImpactKind(StrEnum):
     RESTART = "restart"
     ROLL = "rolling-restart"  # its instances restart, one server at a time
     MOVE = "move"
+    MAY_MOVE = "may-move"  # it follows the primary of a new database, if one runs elsewhere
     GROW = "grow"
     STAY = "stay"  # it keeps running, or stays stopped, although its specs suggest otherwise
     NOWHERE = "nowhere"  # it should run, but no server can start it

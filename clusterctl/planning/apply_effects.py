@@ -5,13 +5,13 @@ from dataclasses import replace
 
 from clusterctl.forecast.preview import Impact, ImpactKind, preview
 from clusterctl.planning.changes import Proposal
+from clusterctl.planning.new_databases import awaited_choices, qualified
 from clusterctl.views.group import group_view
 from clusterctl.views.maintenance import pause_for
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.effective_specs import specs_of
 from reconciler.decide.ownership.withheld import stopped_with
 from reconciler.decide.records import Phase, Wanted
-from reconciler.decide.roles.election import forced_start
 from reconciler.decide.snapshot import Specs
 from specs.spec_set import ObjectRef
 
@@ -26,17 +26,15 @@ def forecast(proposal: Proposal, records: StoredRecords, wall: float) -> tuple[I
         return ()
     # A pause only delays the effects, and it may end automatically.
     predicted = preview(replace(records, pauses={}), old, new, wall)
-    leader = new.relations.bundle_of
-    awaited = {leader(group) for group in awaited_choices(records, old, new)}
-    added = _new_databases(old, new)
-    effects = (_without_start(one) if leader(one.group) in awaited else one for one in predicted)
-    effects = (_with_possible_move(one, added.get(one.group)) for one in effects)
     return tuple(
-        replace(one, kind=ImpactKind.LATER, text=f"after the pause, {one.text}")
-        if pause_for(records, f"group/{one.group}")
-        else one
-        for one in effects
+        _delayed(one) if pause_for(records, f"group/{one.group}") else one
+        for one in qualified(predicted, records, old, new)
     )
+
+
+def _delayed(effect: Impact) -> Impact:
+    kind = effect.kind if effect.kind is ImpactKind.MAY_MOVE else ImpactKind.LATER
+    return replace(effect, kind=kind, text=f"after the pause, {effect.text}")
 
 
 def what_stays_down(
@@ -69,49 +67,6 @@ def what_stays_down(
             and proposal.new.resources[one].spec.group == name
         ]
     return tuple(found)
-
-
-def awaited_choices(records: StoredRecords, old: Specs | None, new: Specs) -> dict[str, str]:
-    """Map each group whose new database may wait for a forced start to a line that says so."""
-    if records.store_life is None or not records.store_life.generation:
-        return {}
-    found = {}
-    for group, database in _new_databases(old, new).items():
-        remedy = f"run `{forced_start(group)}`"
-        if group in records.groups and records.groups[group].owner:
-            remedy = f"stop the group and run `{forced_start(group)}`"
-        found[group] = (
-            f"group/{group}: the store was once restored, so {database} starts by itself "
-            f"only if exactly one primary already runs; otherwise {remedy}"
-        )
-    return found
-
-
-def _new_databases(old: Specs | None, new: Specs) -> dict[str, str]:
-    """Map each group to its `primary-replica` resource, if the old specs lack that."""
-    found = {}
-    for group, cloned in sorted(new.cloned.items()):
-        before = old.cloned.get(group) if old else None
-        is_known = before and before.one_primary and before.promotable == cloned.promotable
-        if cloned.one_primary and not is_known:
-            found[group] = cloned.promotable
-    return found
-
-
-def _with_possible_move(effect: Impact, database: str | None) -> Impact:
-    """Mark the start of a new database as an interruption: its group follows a found primary."""
-    if effect.kind is not ImpactKind.START or effect.servers or database not in effect.resources:
-        return effect
-    move = f"the whole group moves if the primary of {database} runs on another server"
-    # Without `starts_on`, no outage is estimated or reported for a move that may not happen.
-    return replace(effect, text=f"{effect.text}; {move}", stops_on=effect.starts_on, starts_on=None)
-
-
-def _without_start(effect: Impact) -> Impact:
-    """Withdraw the server of a whole group's start, because the one with the data is not known."""
-    if effect.stops_on or effect.servers or effect.resources or not effect.starts_on:
-        return effect
-    return Impact(effect.group, "starts where the primary runs or is chosen")
 
 
 def _stopped_by_people(group: str, records: StoredRecords) -> tuple[str, ...]:

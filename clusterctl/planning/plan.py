@@ -8,7 +8,7 @@ from functools import cached_property
 from clusterctl.client.connection import Connection
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.forecast.preview import Impact
+from clusterctl.forecast.preview import Impact, ImpactKind
 from clusterctl.planning.apply_effects import what_stays_down
 from clusterctl.planning.changes import (
     Proposal,
@@ -92,6 +92,12 @@ class Plan:
     def interrupts(self) -> bool:
         """Return whether the plan would stop any running group or resource, even briefly."""
         return bool(self.stops) or any(effect.stops_on for effect in self.effects)
+
+    @property
+    def only_may_interrupt(self) -> bool:
+        """Return whether all interruptions depend on where a new database has its primary."""
+        kinds = {effect.kind for effect in self.effects if effect.stops_on}
+        return not self.stops and kinds == {ImpactKind.MAY_MOVE}
 
     @property
     def holds(self) -> tuple[Hold, ...]:

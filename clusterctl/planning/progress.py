@@ -25,6 +25,7 @@ from specs.instances import plain_name
 LATE_EVENTS_S = 3.0
 """Events reach the store after the status. The measurement waits this long for them."""
 
+_NOT_AWAITED = (ImpactKind.STAY, ImpactKind.GROW, ImpactKind.LATER, ImpactKind.MAY_MOVE)
 _STEPS = (STOPPED, STARTED, "resource_start_failed", "resource_stop_failed", "group_failed")
 
 
@@ -67,7 +68,7 @@ class Rollout:
         self._events: dict[str, list[EventRecord]] = defaultdict(list)
         self._effects: dict[str, list[Impact]] = {}
         for effect in plan.effects:
-            if effect.kind not in (ImpactKind.STAY, ImpactKind.GROW, ImpactKind.LATER):
+            if effect.kind not in _NOT_AWAITED:
                 self._effects.setdefault(effect.group, []).append(effect)
 
     async def follow(

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from clusterctl.forecast.preview import Impact, ImpactKind, coordinators_view
-from clusterctl.planning.apply_effects import awaited_choices
+from clusterctl.planning.new_databases import awaited_choices
 from clusterctl.planning.rules.readiness_rules import reports_after
 from clusterctl.planning.rules.rule import Change, Entrance, Hold
 from clusterctl.views.readiness import unready
@@ -68,7 +68,8 @@ def check_stays_down(change: Change) -> Iterator[Hold]:
 
 def main_stops(effects: Iterable[Impact]) -> dict[str, Impact]:
     """Map each group to an effect that stops it. A restart counts first: it needs a server."""
-    ordered = sorted(effects, key=lambda one: bool(one.starts_on))
+    certain = (one for one in effects if one.kind is not ImpactKind.MAY_MOVE)
+    ordered = sorted(certain, key=lambda one: bool(one.starts_on))
     return {one.group: one for one in ordered if one.stops_on and not one.servers}
 
 

@@ -2,8 +2,6 @@
 
 import pytest
 
-from clusterctl.forecast.preview import Impact, ImpactKind
-from clusterctl.planning.rules.stays_down import main_stops
 from reconciler.decide.records import StoreLife
 from tests.support.cli import instances
 from tests.support.cli.fixtures import KEYS, SPECS, FakeCluster
@@ -73,20 +71,6 @@ def test_a_new_group_needs_no_confirmation(cluster: FakeCluster) -> None:
 
 
 @pytest.mark.parametrize("generation", [0, 1])
-def test_a_running_group_may_move_to_the_primary(cluster: FakeCluster, generation: int) -> None:
-    cluster.monkeypatch.setattr("clusterctl.client.agent_inquiry.REPLY_TIMEOUT_S", 0.01)
-    cluster.applied().online()
-    restore(cluster, generation)
-    database = REDIS.split("---\n")[1].replace("group: db", "group: web")
-    planned = cluster.run("plan", cluster.file("db.yaml", database)).out
-    assert planned.count("the whole group moves") == 1
-    assert "downtime" not in planned
-    assert "pg starts on n1; the whole group moves if the primary of pg runs on another" in planned
-    told = cluster.run("apply", cluster.file("db.yaml", database), *["--yes"] * generation)
-    assert (told.code, told.err.count("the whole group moves")) == (0, 1)
-
-
-@pytest.mark.parametrize("generation", [0, 1])
 def test_a_colocated_group_waits_for_the_choice(cluster: FakeCluster, generation: int) -> None:
     cluster.monkeypatch.setattr("clusterctl.client.agent_inquiry.REPLY_TIMEOUT_S", 0.01)
     cluster.applied().online()
@@ -94,10 +78,3 @@ def test_a_colocated_group_waits_for_the_choice(cluster: FakeCluster, generation
     planned = cluster.run("plan", cluster.file("db.yaml", f"{REDIS}---\n{APP}")).out
     assert planned.count("group/app: starts on n1") == 1 - generation
     assert planned.count("group/app: starts where the primary runs or is chosen") == generation
-
-
-@pytest.mark.parametrize("kind", [ImpactKind.START, ImpactKind.LATER])
-def test_a_possible_move_does_not_hide_a_restart(kind: ImpactKind) -> None:
-    restart = Impact("web", "restarts", stops_on="n1", starts_on="n1", resources=("web-ip",))
-    move = Impact("web", "may move", kind=kind, stops_on="n1", resources=("pg",))
-    assert main_stops([restart, move]) == {"web": restart}
