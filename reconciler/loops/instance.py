@@ -14,6 +14,7 @@ from reconciler.decide.records.roles import InstanceRole, Intent, Stage
 from reconciler.decide.roles.by_hand import is_settled
 from reconciler.decide.roles.changes import Notice
 from reconciler.decide.roles.election import elects, why_promotion_is_unsafe
+from reconciler.decide.roles.first_primary import why_not_first
 from reconciler.decide.roles.instances import (
     primaries,
     score,
@@ -205,7 +206,7 @@ class Instance:
                 self._checked_at = float("-inf")  # the monitor sets the new scores
                 self._joined_at = self._state.clock.now()
 
-    async def promote(self, permit: Permit) -> None:
+    async def promote(self, permit: Permit, *, is_forced: bool = False) -> None:
         """Promote the instance, with `turn` held. Raises `ResourceError` or `PermitExpired`."""
         me, began = self._state.me, self._state.clock.now()
         async with self.step("promote", Intent(promote=(me,)), permit) as notice:
@@ -216,6 +217,8 @@ class Instance:
                 raise PermitExpired(f"the instance on {min(left)} is still a primary")
             if (snapshot := self._state.snapshot()) is None:
                 raise PermitExpired("the cluster's state is unknown")
+            if why := why_not_first(snapshot, self.group, me, is_forced=is_forced):
+                raise PermitExpired(why)  # a primary was found during the notifications
             if notice and (why := why_promotion_is_unsafe(snapshot, self.group, roles)):
                 raise ResourceError(why, retry=False)
             try:

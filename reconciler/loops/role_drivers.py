@@ -336,7 +336,7 @@ class RoleDriver(_NoMigration):
             had_rival = self._is_marked() or why_admin_chooses(snapshot, self._group)
             if instance.role is InstanceRole.REPLICA or (is_primary and had_rival):
                 both = Permit(own.epoch, lambda: permit.is_valid() and own.is_valid())
-                await instance.promote(both)
+                await instance.promote(both, is_forced=is_forced)
             elif is_primary and self._is_found():
                 await instance.announce(permit)
             return "" if instance.role is InstanceRole.PRIMARY else "the instance to start"

@@ -113,17 +113,37 @@ async def admin_gives_up_the_found_primary(cluster: SimCluster) -> None:
     await reach(cluster, "RP-", "n2")
 
 
+def _mark_as_found(cluster: SimCluster, server: str) -> None:
+    key = cluster.keys.attributes(server)
+    stored = Attributes.from_bytes(cluster.world.state.get(key).value)
+    marked = stored.model_copy(update={"kept": {found_mark(NAME): FOUND}})
+    cluster.store(key, marked.to_bytes())
+
+
 async def primary_is_found_during_the_notifications(cluster: SimCluster) -> None:
     """It has stopped again when its server answers the roll call."""
     cluster.world.database.action_s["notify"] = 3.0
     power_on(cluster)
     await until_action(cluster, "n3", "pre-promote")
-    key = cluster.keys.attributes("n3")
-    stored = Attributes.from_bytes(cluster.world.state.get(key).value)
-    marked = stored.model_copy(update={"kept": {found_mark(NAME): FOUND}})
-    cluster.store(key, marked.to_bytes())
+    _mark_as_found(cluster, "n3")
     await reach(cluster, "RRP", "n3", within_s=330.0)
     expect("promote" not in actions(cluster, "n1"), "n1 is never promoted")
+
+
+async def primary_is_found_while_the_coordinator_hangs(cluster: SimCluster) -> None:
+    """If n2 is the coordinator, it cannot take the group back before the notifications end."""
+    cluster.world.database.action_s["notify"] = 1.0
+    power_on(cluster)
+    await until_action(cluster, "n3", "pre-promote")
+    cluster.hang_agent("n3")
+    await asyncio.sleep(1.5)
+    cluster.hang_agent("n2")
+    _mark_as_found(cluster, "n3")
+    cluster.unhang_agent("n3")
+    await asyncio.sleep(2.0)
+    cluster.unhang_agent("n2")
+    expect("promote" not in actions(cluster, "n1"), "n1 is not promoted")
+    await reach(cluster, "RRP", "n3", within_s=330.0)
 
 
 async def crashed_primary_has_the_newest_data(cluster: SimCluster) -> None:
@@ -375,4 +395,5 @@ STORIES = (
     (admin_gives_up_the_found_primary, ROLES),
     (crashed_primary_has_the_newest_data, ROLES),
     (primary_is_found_during_the_notifications, ROLES),
+    (primary_is_found_while_the_coordinator_hangs, ROLES),
 )

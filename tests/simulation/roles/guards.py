@@ -31,7 +31,11 @@ def no_grant_for_a_promotion(patch: Patch) -> None:
 def no_permit_for_a_promotion(patch: Patch) -> None:
     """The group's permit is checked again after the notifications, right before the promotion."""
     promote = instance.Instance.promote
-    patch.setattr(instance.Instance, "promote", lambda self, _: promote(self, self._always()))
+
+    async def unguarded(self: instance.Instance, _: Any, **options: bool) -> None:
+        await promote(self, self._always(), **options)
+
+    patch.setattr(instance.Instance, "promote", unguarded)
 
 
 def no_confirmed_demotion(patch: Patch) -> None:
@@ -109,6 +113,11 @@ def no_adoption_of_a_primary(patch: Patch) -> None:
 def no_mark_of_a_found_primary(patch: Patch) -> None:
     """No other server is promoted first, even if that primary has stopped since."""
     patch.setattr("reconciler.loops.first_primary.is_finding", lambda *_: False)
+
+
+def no_last_check_of_the_marks(patch: Patch) -> None:
+    """The marks of found primaries are checked again right before the first promotion."""
+    patch.setattr(instance, "why_not_first", lambda *_, **__: None)
 
 
 def no_choice_after_a_restore(patch: Patch) -> None:
@@ -301,6 +310,7 @@ GUARDS = (
     (no_wait_for_starting_replicas, failures.all_lose_power_and_the_primary_stays_off, ROLES),
     (no_adoption_of_a_primary, failures.running_primary_is_adopted, ROLES),
     (no_mark_of_a_found_primary, first_primary.found_primary_crashes_and_returns, ROLES),
+    (no_last_check_of_the_marks, first_primary.primary_is_found_while_the_coordinator_hangs, ROLES),
     (no_choice_after_a_restore, first_primary.found_primary_was_replaced_since_the_backup, ROLES),
     (no_doubt_about_new_databases, restores.database_is_newer_than_the_backup, ROLES),
     (no_doubt_about_old_marks, restores.recovered_store_remembers_a_former_primary, ROLES),
