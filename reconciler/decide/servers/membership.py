@@ -20,7 +20,7 @@ from reconciler.decide.records import (
     Session,
 )
 from reconciler.decide.records.agent_metadata import PROBED_PRIMARY
-from reconciler.decide.servers.released import all_surveyors, last_boots
+from reconciler.decide.servers.released import awaits_surveys, last_boots, surveyors
 from reconciler.decide.snapshot import Snapshot, Stored
 
 # For other servers, the fence slot expires this much later than for its executor.
@@ -91,10 +91,21 @@ def boots_of(snapshot: Snapshot, server: str) -> tuple[str, ...]:
     return tuple(sorted({*boots, *(last or unknown)}))
 
 
+@memoized
+def _all_surveyors(snapshot: Snapshot) -> set[str]:
+    """Return the servers that may run any group outside the cluster."""
+    return {
+        server
+        for group, stored in owned_by(snapshot).get(None, {}).items()
+        if awaits_surveys(stored.record) and group in snapshot.specs.groups
+        for server in surveyors(snapshot, group)
+    }
+
+
 def may_run_unowned(snapshot: Snapshot, server: str) -> bool:
     """Return whether the server may run a released group, or a primary promoted by hand."""
     attributes, specs = snapshot.attributes.get(server), snapshot.specs
-    if server in all_surveyors(snapshot) or (attributes and attributes.record.is_unchecked):
+    if server in _all_surveyors(snapshot) or (attributes and attributes.record.is_unchecked):
         return True
     promotable = (group for group, cloned in specs.cloned.items() if cloned.one_primary)
     is_first = any(one.record.awaits_first_primary for one in snapshot.attributes.values())

@@ -57,17 +57,6 @@ def surveyors(snapshot: Snapshot, group: str) -> tuple[str, ...]:
     return tuple(dict.fromkeys((*snapshot.specs.servers_of(group), *former)))
 
 
-@memoized
-def all_surveyors(snapshot: Snapshot) -> set[str]:
-    """Return the servers that may run any group outside the cluster."""
-    return {
-        server
-        for group, stored in snapshot.ownerships.items()
-        if awaits_surveys(stored.record) and group in snapshot.specs.groups
-        for server in surveyors(snapshot, group)
-    }
-
-
 def last_boots(identity: Identity | None, readiness: ServerReadiness | None) -> tuple[str, ...]:
     """Return the boots that a server has last reported. Either report may be the newer one."""
     return (*(identity.boots[-1:] if identity else ()), *([readiness.boot_id] if readiness else ()))
