@@ -15,7 +15,8 @@ from tests.benchmarks import machine, place, scale
 GROUPS, OWNER = 10, "n1"
 SECONDS = LOOK_EVERY_S
 """A shorter measurement would either miss the check of etcd's leadership or overweight it."""
-SETTLE_S = 5.0
+SETTLE_S = LOOK_EVERY_S
+"""The enrolment service's first check after an apply costs more than its later ones."""
 ONLINE_S = 120.0
 PARTS = {"reconciler.agent": "agent", "reconciler.pulse": "pulse", "reconciler.probe": "probe"}
 PARTS |= {"reconciler.runner": "runner", "etcd --": "etcd"}
