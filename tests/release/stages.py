@@ -72,7 +72,12 @@ def _bench(name: str, claim: str) -> Stage:
     return Stage(f"bench-{name}", claim, _make("bench", f"{name} --runs 3 --keep"))
 
 
-_SIMULATE = f"make simulate SEEDS={SEED}:{{end}}"
+def _seeds(name: str, claim: str, options: str = "") -> Stage:
+    """These take hours, so finished seeds are kept in the clone for an interrupted stage."""
+    arguments = f"{options} --resume build/{name}.jsonl".strip()
+    return Stage(name, claim, f'make simulate SEEDS={SEED}:{{end}} ARGS="{arguments}"', hours=8.0)
+
+
 STAGES = (
     Stage(
         "translations",
@@ -91,9 +96,9 @@ STAGES = (
         "Each guard has a story that fails without it.",
         f"{_PYTHON} tests.simulation.guards --jobs 2 --write docs/evidence/guards.md",
     ),
-    Stage("seeds", "Simulated clusters keep every invariant under faults.", _SIMULATE),
-    Stage("seeds-pair", "So do simulated pairs.", f'{_SIMULATE} ARGS="--size 2"'),
-    Stage("seeds-roles", "So do simulated primaries and replicas.", f"{_SIMULATE} ARGS=--roles"),
+    _seeds("seeds", "Simulated clusters keep every invariant under faults."),
+    _seeds("seeds-pair", "So do simulated pairs.", "--size 2"),
+    _seeds("seeds-roles", "So do simulated primaries and replicas.", "--roles"),
     Stage(
         "seeds-mirror",
         "A simulated mirror loses no acknowledged write.",

@@ -41,6 +41,7 @@ class Progress:
     def add(self, finished: Finished) -> None:
         self.done[finished.seed, finished.servers] = finished
         if self._path is not None:
+            self._path.parent.mkdir(parents=True, exist_ok=True)
             with self._path.open("a") as file:
                 file.write(json.dumps(asdict(finished)) + "\n")
 

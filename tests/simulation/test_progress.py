@@ -25,7 +25,7 @@ def test_a_line_that_was_cut_off_is_played_again_and_hurts_no_later_one(tmp_path
 
 
 def test_runs_without_a_guard_are_other_runs(tmp_path: Path) -> None:
-    file = tmp_path / "finished"
+    file = tmp_path / "new folder" / "finished"
     Progress(file, "proof").add(Finished(1, 3, None, "abc", "proof"))
     assert not Progress(file).done
     assert Progress(file, "proof").done
