@@ -9,6 +9,7 @@ import pytest
 from tests.release import check, page, results
 from tests.release.clone import Refused, git
 from tests.release.stages import STAGES, Stage
+from tests.simulation.__main__ import options_of
 
 ROOT = Path(__file__).parents[2]
 MAKEFILE = """\
@@ -135,3 +136,9 @@ def test_each_stage_names_what_exists(stage):
         assert find_spec(words[1]) if words else (ROOT / program).exists()
     paths = (one for word in words for one in word.split() if one.startswith("tests/"))
     assert [path for path in paths if not (ROOT / path).exists()] == []
+
+
+@pytest.mark.parametrize("stage", [one for one in STAGES if "make simulate " in one.command])
+def test_the_simulator_accepts_the_options_of_its_stages(stage):
+    *_, seeds, rest = (word.partition("=")[2] for word in shlex.split(stage.command_at(0)))
+    assert options_of(["--seeds", seeds, *rest.split()]).resume.stem == stage.name

@@ -15,7 +15,7 @@ import tempfile
 import time
 import traceback
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -61,7 +61,7 @@ def play_one(tree: str, missing: str, work: tuple[int, int], *, roles: bool = Fa
         outcome = Outcome(seed, f"the simulator broke: {error!r}", (traceback.format_exc(),))
     if outcome.violation is not None:
         write_trace(outcome)
-    return Finished(seed, servers, outcome.violation, tree, missing)
+    return Finished(seed, servers, outcome.violation, tree, missing, roles)
 
 
 def _begin_worker(parent_gone: int = signal.SIGKILL) -> None:
@@ -80,12 +80,12 @@ def _run_many(
         gc.freeze()
         yield from map(play, work)
         return
-    with ProcessPoolExecutor(jobs, initializer=_begin_worker) as pool:
-        try:
-            yield from pool.map(play, work, chunksize=2)
-        except KeyboardInterrupt:
-            pool.shutdown(wait=False, cancel_futures=True)
-            raise
+    # No `with`: its exit calls `shutdown` again, which undoes the cancellation.
+    pool = ProcessPoolExecutor(jobs, initializer=_begin_worker)
+    try:
+        yield from pool.map(play, work, chunksize=2)
+    finally:
+        pool.shutdown(cancel_futures=True)
 
 
 class Run:
@@ -95,7 +95,7 @@ class Run:
         self.tree, self.without, self.jobs = commit(), options.without or "", options.jobs
         self.roles, seeds = options.roles, range(*options.seeds)
         self.all = [(seed, options.size or size_of(seed)) for seed in seeds]
-        self.progress = Progress(options.resume, self.without)
+        self.progress = Progress(options.resume, self.without, roles=self.roles)
         self.work = [found for found in self.all if found not in self.progress.done]
         self._ran: Counter[int] = Counter()
         self._began = self._told = time.monotonic()
@@ -104,6 +104,8 @@ class Run:
         if len(self.work) < len(self.all):
             known = ", ".join(self.progress.commits())
             print(f"{len(self.all) - len(self.work)} seeds were run before (at {known})")
+            for work in filter(self._is_failed, self.all):
+                self._tell_failure(self.progress.done[work])
         ended = False
         try:
             for finished in _run_many(
@@ -114,7 +116,9 @@ class Run:
         except KeyboardInterrupt:
             print("interrupted", file=sys.stderr)
         failed = sum(self._is_failed(found) for found in self.all)
-        print(f"{self._pace()}; {failed} of {len(self.all)} failed")
+        earlier = len(self.all) - len(self.work)
+        resumed = f", {earlier} in an earlier run" if earlier else ""
+        print(f"{self._pace()}{resumed}; {failed} of {len(self.all)} failed")
         return FAILED if failed else 0 if ended else INTERRUPTED
 
     def _is_failed(self, work: tuple[int, int]) -> bool:
@@ -179,7 +183,7 @@ def _positive(text: str) -> int:
     raise argparse.ArgumentTypeError(f"{text!r} is no number above 0")
 
 
-def _options() -> argparse.Namespace:
+def options_of(words: Sequence[str]) -> argparse.Namespace:
     names = sorted(guard.name for guard in GUARDS)
     parser = argparse.ArgumentParser(prog="python -m tests.simulation")
     parser.add_argument("--seeds", type=_range, default=(0, 200), help="FIRST:END")
@@ -195,16 +199,14 @@ def _options() -> argparse.Namespace:
     parser.add_argument(
         "--without", choices=names, metavar="GUARD", help=f"take one out: {', '.join(names)}"
     )
-    options = parser.parse_args()
+    options = parser.parse_args(words)
     if options.seed is None and (options.trace or options.shrink):
         parser.error("--trace and --shrink need a --seed")
-    if options.roles and options.resume:
-        parser.error("--resume records only seeds without --roles")
     return options
 
 
 def main() -> int:
-    options = _options()
+    options = options_of(sys.argv[1:])
     taken_out = next((guard for guard in GUARDS if guard.name == options.without), None)
     with without(taken_out) if taken_out else contextlib.nullcontext():
         return Run(options).play() if options.seed is None else one(options)

@@ -15,13 +15,14 @@ class Finished:
     violation: str | None
     commit: str
     without: str = ""
+    roles: bool = False
 
 
 class Progress:
     """`done` are those of before and of now, by seed and servers. A line that was cut off by the
     end of its writer is none."""
 
-    def __init__(self, path: Path | None, without: str = "") -> None:
+    def __init__(self, path: Path | None, without: str = "", *, roles: bool = False) -> None:
         self._path = path
         self.done: dict[tuple[int, int], Finished] = {}
         if path is None or not path.exists():
@@ -29,7 +30,7 @@ class Progress:
         text = path.read_text()
         for line in text.splitlines():
             found = _read(line)
-            if found is not None and found.without == without:
+            if found is not None and (found.without, found.roles) == (without, roles):
                 self.done[found.seed, found.servers] = found
         if text and not text.endswith("\n"):
             with path.open("a") as file:

@@ -31,6 +31,14 @@ def test_runs_without_a_guard_are_other_runs(tmp_path: Path) -> None:
     assert Progress(file, "proof").done
 
 
+def test_runs_with_roles_are_other_runs(tmp_path: Path) -> None:
+    file = tmp_path / "finished"
+    Progress(file).add(Finished(1, 3, None, "abc"))
+    Progress(file, roles=True).add(Finished(2, 3, None, "abc", roles=True))
+    assert set(Progress(file).done) == {(1, 3)}
+    assert set(Progress(file, roles=True).done) == {(2, 3)}
+
+
 def test_a_story_that_lets_nothing_else_run_is_ended(monkeypatch: pytest.MonkeyPatch) -> None:
     async def spin(_: SimCluster) -> None:
         while True:
@@ -64,6 +72,7 @@ def test_a_missing_guard_is_found_told_resumed_and_made_small(tmp_path: Path) ->
     again = _simulation(*broken)
     assert "1 seeds were run before" in again.stdout
     assert "0 seeds in" in again.stdout
+    assert "seed 1 (3 servers) at " in again.stdout
     assert again.returncode == 1
     told = next(line for line in first.stdout.splitlines() if line.strip().startswith("small:"))
     small = _simulation(*told.split("tests.simulation ")[1].split())
