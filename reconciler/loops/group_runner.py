@@ -235,6 +235,11 @@ class GroupRunner:
                     await self._begin_epoch(want)
                 if self.failure:
                     return
+                if self.stuck:
+                    # The stop is no longer wanted. The next one must be tried before any reset.
+                    self.stuck = ""
+                    self._here.doubt_unstopped()
+                    self._publish()
                 await self._freeze.until_thawed()
                 if self._is_paused():
                     await self._only_watch()

@@ -172,6 +172,11 @@ class GroupSlots:
             limit.cancel()
             await asyncio.gather(limit, return_exceptions=True)
 
+    def doubt_unstopped(self) -> None:
+        """Have the resources whose stop failed activated again: the stop has ended their upkeep."""
+        for name in self.slots.keys() & self.unstopped:
+            self.slots[name].forget_state()
+
     def leave(self, names: Iterable[str]) -> None:
         """Treat these resources as stopped, without having confirmed that they are."""
         for name in names:

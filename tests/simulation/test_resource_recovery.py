@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from reconciler.decide.records import OperationKind, Wanted
+from reconciler.decide.records import OperationKind, Phase, Wanted
 from specs.group import FailoverSpec
 from specs.resource import ResourceSpec
 from tests.support.simulator.cluster import SimCluster
@@ -187,4 +187,28 @@ def test_a_pair_that_cannot_fence_resets_instead_of_powering_off() -> None:
         assert boots(cluster) == [2, 1]
 
     outcome = play(1, told, 2, Variant(tolerance_s=4.0, undrilled=True))
+    assert outcome.violation is None, "\n".join(outcome.trace[-40:])
+
+
+def test_a_failed_stop_is_forgotten_once_the_group_may_run_again() -> None:
+    """The store returns during the stop. The next planned stop must not reset the server."""
+
+    async def told(cluster: SimCluster) -> None:
+        await all_up(cluster)
+        world, host = cluster.world, cluster.world.hosts["n1"]
+        host.hung_drivers = host.failing_stops = True
+        world.store_stall_until = cluster.loop.now + 60.0
+        runner = cluster.agents["n1"].runners["a"]
+        await until(cluster, lambda: runner.phase is Phase.STOPPING, "the stop begins")
+        world.store_stall_until = 0.0
+        await asyncio.sleep(1.0)
+        host.hung_drivers = False
+        await until(cluster, lambda: happened(cluster, "group_stop_failed") > 0, "it fails")
+        host.failing_stops = False
+        await asyncio.sleep(5.0)
+        assert (runs_on(cluster, "n1"), blocked(cluster)) == (True, False)
+        await ask(cluster, OperationKind.MOVE, "group/a", "n3")
+        assert (runs_on(cluster, "n3"), boots(cluster)) == (True, [1, 1, 1])
+
+    outcome = play(1, told, variant=Variant(stop=("a",)))
     assert outcome.violation is None, "\n".join(outcome.trace[-40:])

@@ -197,6 +197,25 @@ async def primary_can_be_neither_demoted_nor_stopped(cluster: SimCluster) -> Non
     expect(cluster.world.hosts["n1"].boot > 1 or not cluster.world.hosts["n1"].powered, "a reset")
 
 
+async def isolated_replica_cannot_be_stopped(cluster: SimCluster) -> None:
+    """Once its server is back, it is monitored again, and no longer reported as stuck."""
+    await begin(cluster)
+    host = cluster.world.hosts["n3"]
+    host.bmc, host.failing_stops = "dead", True
+    cluster.set_unkillable("n3", True)
+    isolate(cluster, "n3")
+    await until(cluster, lambda: bool(lines_since(cluster, 0, "group_stop_failed")), "it is stuck")
+    rejoin(cluster, "n3")
+    await asyncio.sleep(1.0)
+    host.failing_stops = False
+    cluster.set_unkillable("n3", False)
+    await reach(cluster, "PRR", "n1")
+    await asyncio.sleep(5.0)
+    expect(not reasons(cluster, "a@n3"), f"nothing is wrong: {reasons(cluster, 'a@n3')}")
+    await succeed(cluster, MOVE, to="n3")
+    await reach(cluster, "RRP", "n3")
+
+
 async def notification_hangs(cluster: SimCluster) -> None:
     await begin(cluster)
     cluster.world.database.hangs.add(("n3", "notify"))
@@ -505,6 +524,7 @@ STORIES = (
     (promote_completes_late, ROLES),
     (demote_hangs, ROLES),
     (primary_can_be_neither_demoted_nor_stopped, ROLES),
+    (isolated_replica_cannot_be_stopped, ROLES),
     (notification_hangs, ROLES),
     (primary_misses_a_notification, ROLES),
     (agent_of_a_replica_hangs_in_a_change, ROLES),
