@@ -83,7 +83,7 @@ def _run_many(
     # No `with`: its exit calls `shutdown` again, which undoes the cancellation.
     pool = ProcessPoolExecutor(jobs, initializer=_begin_worker)
     try:
-        yield from pool.map(play, work, chunksize=2)
+        yield from pool.map(play, work)
     finally:
         pool.shutdown(cancel_futures=True)
 
