@@ -3,13 +3,15 @@
 Its primary may already run on any server. The agents find that out only after the apply.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from clusterctl.forecast.preview import Impact, ImpactKind
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.roles.election import forced_start
 from reconciler.decide.snapshot import Specs
+
+_Effects = Mapping[str, Sequence[Impact]]
 
 
 def qualified(
@@ -19,22 +21,15 @@ def qualified(
     awaited = {new.relations.bundle_of(group) for group in awaited_choices(records, old, new)}
     by_group: dict[str, list[Impact]] = {}
     for one in effects:
-        is_awaited = new.relations.bundle_of(one.group) in awaited
-        by_group.setdefault(one.group, []).append(_without_start(one) if is_awaited else one)
+        by_group.setdefault(one.group, []).append(one)
     for group, database in _new_databases(old, new).items():
-        if len(new.servers_of(group)) == 1:
-            continue
-        is_automatic = new.groups[group].spec.failover.mode in ("auto", "dynamic")
-        is_free = is_automatic or not _keeps_running(group, records, by_group.get(group, ()))
-        follows = is_free and group not in new.relations.leader
-        for name in (group, *new.relations.followers.get(group, ())):
-            own = by_group.get(name, [])
-            by_group[name] = [_with_condition(one, database, follows=follows) for one in own]
-            if follows and _keeps_running(name, records, own):
-                text = f"moves if the primary of {database} runs on another server"
-                owner = records.groups[name].owner
-                by_group[name].append(Impact(name, text, kind=ImpactKind.MAY_MOVE, stops_on=owner))
-    return [one for name in sorted(by_group) for one in by_group[name]]
+        if len(new.servers_of(group)) > 1 and _will_run(group, records, by_group):
+            by_group |= _with_database(group, database, by_group, records, new)
+    return [
+        _without_start(one) if new.relations.bundle_of(name) in awaited else one
+        for name in sorted(by_group)
+        for one in by_group[name]
+    ]
 
 
 def awaited_choices(records: StoredRecords, old: Specs | None, new: Specs) -> dict[str, str]:
@@ -64,13 +59,61 @@ def _new_databases(old: Specs | None, new: Specs) -> dict[str, str]:
     return found
 
 
+def _with_database(
+    group: str, database: str, effects: _Effects, records: StoredRecords, new: Specs
+) -> dict[str, list[Impact]]:
+    """Return the new effects of each group that a primary on another server would affect."""
+    leader = new.relations.leader.get(group)
+    is_automatic = new.groups[group].spec.failover.mode in ("auto", "dynamic")
+    is_free = is_automatic or not _keeps_running(group, records, effects)
+    follows = is_free and not (leader and _will_run(leader, records, effects))
+    bundle = (group, *new.relations.followers.get(group, ()))
+    found = {
+        name: [_with_condition(one, database, follows=follows) for one in effects.get(name, ())]
+        for name in bundle
+    }
+    if not follows:
+        return found
+    servers = set(new.servers_of(group))
+    movable = [name for name in bundle if len(servers.intersection(new.servers_of(name))) > 1]
+    for name in _with_dependents(movable, new):
+        if _keeps_running(name, records, effects):
+            text = f"is interrupted if the primary of {database} runs on another server"
+            if name in movable:
+                text = f"moves if the primary of {database} runs on another server"
+            owner = records.groups[name].owner
+            possible = Impact(name, text, kind=ImpactKind.MAY_MOVE, stops_on=owner)
+            found[name] = [*found.get(name, effects.get(name, ())), possible]
+    return found
+
+
+def _with_dependents(groups: Sequence[str], specs: Specs) -> list[str]:
+    """Return these groups, and those that stop with any of them, directly or not."""
+    dependents: dict[str, list[str]] = {}
+    for name, group in specs.groups.items():
+        for needed in group.spec.stops_with:
+            dependents.setdefault(needed, []).append(name)
+    found, pending = set(groups), list(groups)
+    while pending:
+        new = set(dependents.get(pending.pop(), ())) - found
+        found |= new
+        pending += new
+    return sorted(found)
+
+
 def _is_of_whole_group(effect: Impact) -> bool:
     return not (effect.servers or effect.resources)
 
 
-def _keeps_running(group: str, records: StoredRecords, effects: Sequence[Impact]) -> bool:
+def _keeps_running(group: str, records: StoredRecords, effects: _Effects) -> bool:
     is_running = group in records.groups and records.groups[group].owner is not None
-    return is_running and not any(one.stops_on and _is_of_whole_group(one) for one in effects)
+    stops = (one.stops_on for one in effects.get(group, ()) if _is_of_whole_group(one))
+    return is_running and not any(stops)
+
+
+def _will_run(group: str, records: StoredRecords, effects: _Effects) -> bool:
+    starts = (one.starts_on for one in effects.get(group, ()) if _is_of_whole_group(one))
+    return any(starts) or _keeps_running(group, records, effects)
 
 
 def _with_condition(effect: Impact, database: str, *, follows: bool) -> Impact:

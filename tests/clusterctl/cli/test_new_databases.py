@@ -6,13 +6,14 @@ import pytest
 
 from clusterctl.forecast.preview import Impact, ImpactKind
 from clusterctl.planning.rules.stays_down import main_stops
-from reconciler.decide.records import GroupStatus, Phase
+from reconciler.decide.records import GroupStatus, Ownership, Phase, Wanted
 from reconciler.decide.records.maintenance import Pause
 from tests.clusterctl.cli.test_restored_databases import APP, REDIS, restore
 from tests.support.cli import instances
 from tests.support.cli.fixtures import KEYS, SPECS, WALL, FakeCluster
 
 DATABASE = REDIS.split("---\n")[1].replace("group: db", "group: web")
+FOLLOWER = APP.replace("group: db", "group: web")
 MOVES = "moves if the primary of pg runs on another server"
 ASSUMES = "this assumes that no other server runs a primary of pg"
 
@@ -32,8 +33,12 @@ def apply(cluster: FakeCluster, text: str) -> None:
     assert cluster.run("apply", cluster.file("before.yaml", text), "--yes").code == 0
 
 
-def add_follower(cluster: FakeCluster) -> None:
-    apply(cluster, APP.replace("group: db", "group: web"))
+def stop_web(cluster: FakeCluster) -> None:
+    cluster.put(KEYS.group("web"), Ownership(group="web", epoch=9, wanted=Wanted.OFFLINE))
+
+
+def add_follower(cluster: FakeCluster, text: str = FOLLOWER) -> None:
+    apply(cluster, text)
     instances._own(cluster, "app", "n1", 1)
     status = GroupStatus(group="app", server="n1", epoch=1, phase=Phase.ONLINE)
     cluster.put(KEYS.group_status("n1", "app"), status)
@@ -92,6 +97,30 @@ def test_a_follower_with_the_database_stays(running: FakeCluster) -> None:
     add_follower(running)
     planned = plan(running, DATABASE.replace("group: web", "group: app"))
     assert planned == ([f"app: pg starts on n1; {ASSUMES}"], False)
+
+
+def test_a_stopped_leader_does_not_hold_its_follower(running: FakeCluster) -> None:
+    add_follower(running)
+    stop_web(running)
+    planned = plan(running, DATABASE.replace("group: web", "group: app"))
+    assert planned == (["app: pg starts on n1", f"app: {MOVES}"], True)
+
+
+def test_a_stopped_leader_moves_no_follower(running: FakeCluster) -> None:
+    add_follower(running)
+    stop_web(running)
+    assert plan(running, DATABASE) == ([], False)
+
+
+def test_a_follower_without_another_server_does_not_move(running: FakeCluster) -> None:
+    add_follower(running, FOLLOWER.replace("[n1, n2, n3]", "[n1]"))
+    assert plan(running, DATABASE)[0] == ["web: pg starts on n1", f"web: {MOVES}"]
+
+
+def test_a_group_that_stops_with_it_is_named(running: FakeCluster) -> None:
+    after = "after: [{group: web, whenStopped: stop}]"
+    add_follower(running, FOLLOWER.replace("with: [{group: web}]", after))
+    assert f"app: {MOVES.replace('moves', 'is interrupted')}" in plan(running, DATABASE)[0]
 
 
 def test_a_group_with_one_server_has_no_condition(running: FakeCluster) -> None:
