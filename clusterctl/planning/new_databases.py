@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from clusterctl.forecast.preview import Impact, ImpactKind
 from clusterctl.views.stored import StoredRecords
+from reconciler.decide.records import Wanted
 from reconciler.decide.roles.election import forced_start
 from reconciler.decide.snapshot import Specs
 
@@ -106,8 +107,10 @@ def _is_of_whole_group(effect: Impact) -> bool:
 
 
 def _keeps_running(group: str, records: StoredRecords, effects: _Effects) -> bool:
-    is_running = group in records.groups and records.groups[group].owner is not None
-    stops = (one.stops_on for one in effects.get(group, ()) if _is_of_whole_group(one))
+    owned = records.groups.get(group)
+    is_running = owned is not None and owned.owner is not None and owned.wanted is Wanted.ONLINE
+    certain = (one for one in effects.get(group, ()) if one.kind is not ImpactKind.MAY_MOVE)
+    stops = (one.stops_on for one in certain if _is_of_whole_group(one))
     return is_running and not any(stops)
 
 

@@ -14,6 +14,7 @@ from tests.support.cli.fixtures import KEYS, SPECS, WALL, FakeCluster
 
 DATABASE = REDIS.split("---\n")[1].replace("group: db", "group: web")
 FOLLOWER = APP.replace("group: db", "group: web")
+STOPS_WITH_WEB = "after: [{group: web, whenStopped: stop}]"
 MOVES = "moves if the primary of pg runs on another server"
 ASSUMES = "this assumes that no other server runs a primary of pg"
 
@@ -33,8 +34,9 @@ def apply(cluster: FakeCluster, text: str) -> None:
     assert cluster.run("apply", cluster.file("before.yaml", text), "--yes").code == 0
 
 
-def stop_web(cluster: FakeCluster) -> None:
-    cluster.put(KEYS.group("web"), Ownership(group="web", epoch=9, wanted=Wanted.OFFLINE))
+def stop_web(cluster: FakeCluster, owner: str | None = None) -> None:
+    record = Ownership(group="web", epoch=9, owner=owner, releasing=bool(owner))
+    cluster.put(KEYS.group("web"), record.model_copy(update={"wanted": Wanted.OFFLINE}))
 
 
 def add_follower(cluster: FakeCluster, text: str = FOLLOWER) -> None:
@@ -99,9 +101,10 @@ def test_a_follower_with_the_database_stays(running: FakeCluster) -> None:
     assert planned == ([f"app: pg starts on n1; {ASSUMES}"], False)
 
 
-def test_a_stopped_leader_does_not_hold_its_follower(running: FakeCluster) -> None:
+@pytest.mark.parametrize("owner", [None, "n1"])
+def test_a_stopped_leader_does_not_hold_its_follower(running: FakeCluster, owner: str) -> None:
     add_follower(running)
-    stop_web(running)
+    stop_web(running, owner)
     planned = plan(running, DATABASE.replace("group: web", "group: app"))
     assert planned == (["app: pg starts on n1", f"app: {MOVES}"], True)
 
@@ -118,9 +121,16 @@ def test_a_follower_without_another_server_does_not_move(running: FakeCluster) -
 
 
 def test_a_group_that_stops_with_it_is_named(running: FakeCluster) -> None:
-    after = "after: [{group: web, whenStopped: stop}]"
-    add_follower(running, FOLLOWER.replace("with: [{group: web}]", after))
+    add_follower(running, FOLLOWER.replace("with: [{group: web}]", STOPS_WITH_WEB))
     assert f"app: {MOVES.replace('moves', 'is interrupted')}" in plan(running, DATABASE)[0]
+
+
+def test_each_new_database_has_its_own_effect(running: FakeCluster) -> None:
+    add_follower(running, FOLLOWER.replace("with: [{group: web}]", STOPS_WITH_WEB))
+    second = DATABASE.replace("group: web", "group: app").replace("name: pg", "name: pg2")
+    effects = plan(running, f"{DATABASE}---\n{second}")[0]
+    assert f"app: {MOVES.replace('pg', 'pg2')}" in effects
+    assert f"app: {MOVES.replace('moves', 'is interrupted')}" in effects
 
 
 def test_a_group_with_one_server_has_no_condition(running: FakeCluster) -> None:
