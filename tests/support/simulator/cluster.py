@@ -391,6 +391,8 @@ class SimCluster:
         if host.unkillable != unkillable:
             host.unkillable = unkillable
             self.world.emit(Unkillable(self.loop.now, server, unkillable))
+            for name in [name for name, one in host.active.items() if one.is_killed]:
+                self.world.stop_resource(server, name, "dead-man")
 
     def paths(self) -> tuple[str, ...]:
         return (*NETWORKS, *(path_of_heartbeats(network) for network in NETWORKS))

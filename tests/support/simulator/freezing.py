@@ -44,9 +44,10 @@ class SimHands(Hands):
         return self._is_there(entry) and self._host.active[resource_of(entry)[0]].still
 
     def end(self, entries: Sequence[Mapping[str, Any]]) -> list[Outcome]:  # type: ignore[override]
-        for entry in entries:
-            if self._is_there(entry) and not self._host.unkillable:
-                self._world.stop_resource(self._host.name, resource_of(entry)[0], "dead-man")
+        for name in (resource_of(entry)[0] for entry in entries if self._is_there(entry)):
+            self._host.active[name].is_killed = True
+            if not self._host.unkillable:
+                self._world.stop_resource(self._host.name, name, "dead-man")
         return []
 
 

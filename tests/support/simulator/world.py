@@ -38,6 +38,7 @@ class Running:
     epoch: int
     level: int
     still: bool = False
+    is_killed: bool = False  # while it was frozen and unkillable; the signal is pending
     is_primary: bool = False
     version: str = ""
 
