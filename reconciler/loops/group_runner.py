@@ -26,12 +26,13 @@ from reconciler.loops.group_start import GroupStart, StartFailed
 from reconciler.loops.instance_specs import pinned, require_no_twin
 from reconciler.loops.other_managers import claim_now
 from reconciler.loops.resource_slot import UNKNOWN_PAUSE_S, ResourceSlot, first_change
+from reconciler.loops.restart_budget import RestartBudget
 from reconciler.loops.start_order import is_storage, wanted, why_unwanted, with_dependents
 from reconciler.loops.state import AgentState
 from reconciler.loops.stray_gate import StrayGate
 from reconciler.ports.driver import Permit, PermitExpired, ResourceError, ResourceState
 from specs.diff import disturbs
-from specs.group import GroupSpec, RestartsSpec
+from specs.group import GroupSpec
 from specs.instances import is_instance
 from specs.resource import Resource
 
@@ -64,7 +65,7 @@ class GroupRunner:
         self._revision = 0
         self._kick = asyncio.Event()
         self._resumed = asyncio.Event()  # set while the group is not paused
-        self._restarts: dict[str | None, list[float]] = {}  # None: those of the group's limit
+        self._restarts = RestartBudget(state, group)
         self._unstartable: str | None = None
         self._stop_actions: tuple[str, ...] = ()
         self.failure, self.stuck = "", ""
@@ -72,7 +73,7 @@ class GroupRunner:
         self._failed_spec, self._stuck_untried, self._stop_tries = "", False, 0
         self._left: tuple[str, ...] = ()  # never ran, and could not be stopped
         self._unwanted: list[str] = []  # why resources stay stopped with another one
-        self._stale: list[str] = []  # could not be stopped before the repair of their storage
+        self._stale: list[str] = []  # their stop has failed, so they need a restart
         self._migrating, self._migrated_to = False, ""
         self._is_outdated = False
         self._has_started = bool(adopted)  # any resource, in this boot
@@ -231,15 +232,12 @@ class GroupRunner:
         has_waited = self._is_unused = False
         while self._want is not None and self._want.want is Want.RUN:
             try:
-                if self._epoch != want.epoch:
+                if self._epoch != want.epoch or (self._begun != want.epoch and not self.failure):
                     await self._begin_epoch(want)
+                if self.stuck:
+                    await self._withdraw_stop(want)
                 if self.failure:
                     return
-                if self.stuck:
-                    # The stop is no longer wanted. The next one must be tried before any reset.
-                    self.stuck = ""
-                    self._here.doubt_unstopped()
-                    self._publish()
                 await self._freeze.until_thawed()
                 if self._is_paused():
                     await self._only_watch()
@@ -265,6 +263,26 @@ class GroupRunner:
             except ResourceError as error:
                 resource = error.resource if isinstance(error, StartFailed) else None
                 self._fail(str(error), everywhere=error.everywhere, unstartable=resource)
+                return
+
+    async def _withdraw_stop(self, want: LocalWant) -> None:
+        """Go on after a failed stop that is no longer wanted.
+
+        If `stuck` remained, the next stop would reset the server without being tried.
+        """
+        self.stuck, was_stopping = "", self.phase is Phase.STOPPING
+        resumed = Phase.FAILED if self.failure else Phase.STARTING
+        self._set_phase(resumed if was_stopping else self.phase)
+        if self.failure or not was_stopping:
+            return
+        unstopped = [name for name in self._here.unstopped if self._here.is_up(name)]
+        # Without a status check, only a restart shows that the stop has not ended half of it.
+        self._stale += [n for n in unstopped if not self.slots[n].resource.spec.has_status_check]
+        await self._here.resume_upkeep(self.permit(want.epoch))
+        if self._is_paused():  # its status must name the resources that have stopped
+            self._here.hold(wanted(self._specified(), want.stopped_resources))
+        for name in unstopped:
+            if await self._deviates(name):
                 return
 
     def _is_paused(self) -> bool:
@@ -491,7 +509,7 @@ class GroupRunner:
             # A restart would make this side the only current one, and could strand the group here.
             self._fail(f"{name} is {observation.state.value}, and {disks[0]}")
             return True
-        elif self._may_restart(name):
+        elif self._restarts.take(name):
             slot.restarts += 1
         else:
             reason = f": {observation.reason}" if observation.reason else ""
@@ -528,7 +546,7 @@ class GroupRunner:
         if resource is not None:
             named = with_dependents([resource], self._here.running())
         names = sorted(name for name in named if name in self.slots)
-        if not self._may_restart(resource):
+        if not self._restarts.take(resource):
             return  # another failure has used the last restart meanwhile
         self._state.events.emit(
             "resources_restarted", group=self.group, resources=names, reason=reason
@@ -543,31 +561,13 @@ class GroupRunner:
         check = self._state.check_system_disk
         return known or (await check() if check else ())
 
-    def _may_restart(self, resource: str | None) -> bool:
-        if self.restarts_left_for(resource) <= 0:
-            return False
-        self._restarts[self._restart_limit(resource)[0]].append(self._state.clock.now())
-        return True
-
-    def _restart_limit(self, resource: str | None) -> tuple[str | None, RestartsSpec | None]:
-        """Return the resource and its own limit, or None and the group's limit."""
-        found, group = self._specified().get(resource or ""), self._group_spec()
-        if found is not None and found.spec.restarts is not None:
-            return resource, found.spec.restarts
-        return None, group.restarts if group else None
-
     @property
     def restarts_left(self) -> int:
         """The number of local restarts that the group's `restarts` limit still allows."""
         return self.restarts_left_for(None)
 
     def restarts_left_for(self, resource: str | None) -> int:
-        key, limit = self._restart_limit(resource)
-        if limit is None:
-            return 0
-        now = self._state.clock.now()
-        self._restarts[key] = [at for at in self._restarts.get(key, ()) if now - at < limit.window]
-        return limit.max - len(self._restarts[key])
+        return self._restarts.left_for(resource)
 
     def _fail(
         self, reason: str, *, everywhere: bool = False, unstartable: str | None = None
@@ -617,8 +617,7 @@ class GroupRunner:
             self._state.events.emit("group_stop_failed", group=self.group, reason=self.stuck)
             self._publish()
             return
-        self.stuck = ""
-        self._epoch = want.epoch
+        self._end_stop(want.epoch)
         self.stop_ms = (self._state.clock.now() - began) * 1000
         self._here.note_all_stopped()
         self._state.local_state.save_started(self.group, None)
@@ -630,6 +629,11 @@ class GroupRunner:
             reason=want.cause.text,
             duration_ms=round(self.stop_ms, 1),
         )
+
+    def _end_stop(self, epoch: int) -> None:
+        """Forget what a completed stop has made obsolete. The failure of this epoch remains."""
+        self.failure = self.failure if epoch == self._epoch else ""
+        self.stuck, self._epoch, self._asked, self._stale = "", epoch, None, []
 
     async def _let_go(self, want: LocalWant) -> None:
         """Give the group up without stopping it."""
@@ -647,7 +651,8 @@ class GroupRunner:
             self._state.events.emit("group_stop_failed", group=self.group, reason=self.stuck)
             self._publish()
             return
-        self.stuck, self._epoch, self._settled = "", want.epoch, False
+        self._end_stop(want.epoch)
+        self._settled = False
         self._here.note_all_stopped()
         self._state.local_state.save_started(self.group, None)
         self._set_phase(Phase.OFFLINE)

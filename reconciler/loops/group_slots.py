@@ -8,7 +8,7 @@ from reconciler.loops.failed_storage import kill_without_storage
 from reconciler.loops.resource_slot import ResourceSlot
 from reconciler.loops.start_order import stop_levels
 from reconciler.loops.state import AgentState
-from reconciler.ports.driver import Driver, Permit, ResourceError, ResourceState
+from reconciler.ports.driver import Driver, KeepsUp, Permit, ResourceError, ResourceState
 from specs import resource_recovery
 from specs.resource import Resource, ResourceSpec
 
@@ -172,10 +172,11 @@ class GroupSlots:
             limit.cancel()
             await asyncio.gather(limit, return_exceptions=True)
 
-    def doubt_unstopped(self) -> None:
-        """Have the resources whose stop failed activated again: the stop has ended their upkeep."""
-        for name in self.slots.keys() & self.unstopped:
-            self.slots[name].forget_state()
+    async def resume_upkeep(self, permit: Permit) -> None:
+        """Restart the background tasks that a failed stop has ended."""
+        for slot in list(self.slots.values()):
+            if slot.is_up and isinstance(slot.driver, KeepsUp):
+                await slot.driver.keep_up(permit)
 
     def leave(self, names: Iterable[str]) -> None:
         """Treat these resources as stopped, without having confirmed that they are."""

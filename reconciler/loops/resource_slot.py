@@ -68,9 +68,6 @@ class ResourceSlot:
             self._follow_rule(observation.drift_rule)
         return observation
 
-    def forget_state(self) -> None:
-        self._last_known = ResourceState.UNKNOWN
-
     @property
     def _rule(self) -> DriftRule:
         return self._observed_rule or self.resource.spec.drift_rule

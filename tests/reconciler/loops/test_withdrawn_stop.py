@@ -1,0 +1,117 @@
+"""A server that regains the store runs its group again at the same epoch, whatever its stop did."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from reconciler.decide.actions import Want
+from reconciler.decide.records import Phase
+from reconciler.decide.snapshot import resource_digest
+from reconciler.loops.group_runner import GroupRunner
+from reconciler.ports.driver import Observation, ResourceState
+from tests.reconciler.loops.empty_mount_point_setup import NAS, Database, resources
+from tests.reconciler.loops.group_runner_setup import until
+from tests.reconciler.loops.newcomers_setup import FIRST, running
+
+SCRIPT = "type: script, mode: sync, start: {text: '#!/bin/sh'}, stop: {text: '#!/bin/sh'}"
+RUN = replace(FIRST, proven=frozenset(map(resource_digest, resources(disk=NAS).values())))
+STOP, PAUSED = replace(RUN, want=Want.STOP), replace(RUN, paused=True)
+
+
+@pytest.fixture(autouse=True)
+def _permitted(monkeypatch):
+    monkeypatch.setattr(GroupRunner, "_why_not", lambda *_: None)
+
+
+async def fail_to_stop(group, name):
+    runner = group.runner
+    await until(lambda: runner.is_settled or runner.failure)
+    group.drivers[name].stuck = "busy"
+    runner.want(STOP)
+    await until(lambda: runner.stuck)
+    group.drivers[name].stuck = ""
+
+
+async def test_a_program_is_stopped_before_its_storage_is_repaired():
+    group = Database(disk=NAS)
+    async with running(group, RUN) as runner:
+        await fail_to_stop(group, "db")
+        stops = group.db.stops
+        group.drivers["disk"].take_away()
+        runner.want(RUN)
+        await until(lambda: group.drivers["disk"].is_active and runner.is_settled)
+        assert (group.db.stops - stops, group.db.is_active, runner.stuck) == (1, True, "")
+
+
+async def test_a_resource_that_cannot_be_observed_does_not_fail_the_group(monkeypatch):
+    async def unknown():
+        return Observation(ResourceState.UNKNOWN, "no answer")
+
+    monkeypatch.setattr("reconciler.loops.group_runner.UNKNOWN_PAUSE_S", 0.0)
+    group = Database(disk=NAS)
+    async with running(group, RUN) as runner:
+        await fail_to_stop(group, "db")
+        group.db.observe, group.db.broken = unknown, "no answer"
+        runner.want(RUN)
+        await until(lambda: runner.phase in (Phase.ONLINE, Phase.FAILED))
+        assert (runner.phase, runner.stuck, group.db.starts) == (Phase.ONLINE, "", 1)
+
+
+async def test_a_resource_without_a_status_check_is_restarted():
+    group = Database(disk=NAS, db=SCRIPT)
+    async with running(group, RUN) as runner:
+        await fail_to_stop(group, "db")
+        stops = group.db.stops
+        runner.want(RUN)
+        await until(lambda: group.db.starts == 2 and runner.is_settled)
+        assert group.db.stops == stops + 1
+
+
+async def test_maintenance_mode_names_what_has_stopped():
+    group = Database(disk=NAS)
+    async with running(group, RUN) as runner:
+        await fail_to_stop(group, "disk")
+        runner.want(PAUSED)
+        await until(lambda: any("db is inactive" in text for text in runner.status().reasons))
+        assert (runner.phase, runner.stuck, group.db.is_active) == (Phase.ONLINE, "", False)
+        runner.want(RUN)
+        await until(lambda: group.db.is_active)
+
+
+async def test_a_failed_group_in_maintenance_mode_is_no_longer_stuck():
+    group = Database(disk=NAS)
+    group.db.broken = "it fails"
+    async with running(group, RUN) as runner:
+        await fail_to_stop(group, "db")
+        runner.want(PAUSED)
+        await until(lambda: not runner.stuck)
+        assert (runner.phase, runner.failure) == (Phase.FAILED, "db: it fails")
+
+
+async def test_a_new_epoch_that_begins_with_a_stop_forgets_the_old_failure():
+    group = Database(disk=NAS)
+    group.db.broken = "it fails"
+    async with running(group, RUN) as runner:
+        await until(lambda: runner.failure)
+        group.db.broken = ""
+        runner.want(replace(STOP, epoch=3))
+        await until(lambda: runner.phase is Phase.OFFLINE)
+        assert not runner.failure
+        runner.want(replace(RUN, epoch=3))
+        await until(lambda: runner.is_settled)
+
+
+async def test_a_completed_stop_replaces_a_requested_restart():
+    group = Database(disk=NAS)
+    async with running(group, RUN) as runner:
+        await until(lambda: runner.is_settled)
+        assert runner.restart("db", "its monitor failed")
+        runner.want(STOP)
+        await until(lambda: runner.phase is Phase.OFFLINE)
+        stops = group.db.stops
+        runner.want(RUN)
+        await until(lambda: runner.is_settled)
+        for _ in range(100):
+            await asyncio.sleep(0)
+        assert group.db.stops == stops
