@@ -73,7 +73,7 @@ class GroupRunner:
         self._failed_spec, self._stuck_untried, self._stop_tries = "", False, 0
         self._left: tuple[str, ...] = ()  # never ran, and could not be stopped
         self._unwanted: list[str] = []  # why resources stay stopped with another one
-        self._stale: list[str] = []  # their stop has failed, so they need a restart
+        self._stale: list[str] = []  # could not be stopped before the repair of their storage
         self._migrating, self._migrated_to = False, ""
         self._is_outdated = False
         self._has_started = bool(adopted)  # any resource, in this boot
@@ -276,10 +276,11 @@ class GroupRunner:
         if self.failure or not was_stopping:
             return
         unstopped = [name for name in self._here.unstopped if self._here.is_up(name)]
-        # Without a status check, only a restart shows that the stop has not ended half of it.
-        self._stale += [n for n in unstopped if not self.slots[n].resource.spec.has_status_check]
+        for name in unstopped:  # a restart could fail the group, or wait for the store
+            self.slots[name].may_be_half_stopped = True
         await self._here.resume_upkeep(self.permit(want.epoch))
-        if self._is_paused():  # its status must name the resources that have stopped
+        if self._is_paused() and not await claim_now(self._state, self.group):
+            # Its status must name the resources that have stopped.
             self._here.hold(wanted(self._specified(), want.stopped_resources))
         for name in unstopped:
             if await self._deviates(name):
@@ -780,7 +781,7 @@ class GroupRunner:
             f"{r.resource} cannot start: {r.reason}; next attempt at {clock_time(r.next_wall)}"
             for r in retries
         ]
-        waits += [slot.progress for _, slot in sorted(self.slots.items())]
+        waits += [slot.progress or slot.doubt for _, slot in sorted(self.slots.items())]
         waits += self._unwanted if self.phase is Phase.ONLINE else ()
         still = FROZEN if self._freeze.is_on else self._gate.reason
         reasons = tuple(text for text in (self.failure, self.stuck, still, *left, *waits) if text)

@@ -56,6 +56,7 @@ class ResourceSlot:
         self.restarts = self.repairs = 0
         self.up_at = float("-inf")
         self.is_adopted = False  # a resource that is merely seen running is on no kill list
+        self.may_be_half_stopped = False  # its stop failed, and was then no longer wanted
         self._output = ""
         self._last_known = ResourceState.UNKNOWN
         self._drift: Drift | None = None
@@ -100,7 +101,7 @@ class ResourceSlot:
                         self._named(error), retry=error.retry, everywhere=error.everywhere
                     ) from error
                 await self._state.clock.sleep(self._state.jitter(RETRY_PAUSE_S))
-        self.up_at = self._state.clock.now()
+        self.up_at, self.may_be_half_stopped = self._state.clock.now(), False
         self.start_ms = (self.up_at - began) * 1000
         self._note(ResourceState.ACTIVE, "")
         self._emit("resource_started", permit.epoch, duration_ms=round(self.start_ms, 1))
@@ -203,7 +204,7 @@ class ResourceSlot:
         """Copy the counters and timestamps from `other`, which tracked the previous spec."""
         self.restarts, self.repairs = other.restarts, other.repairs
         self.start_ms, self.since_wall = other.start_ms, other.since_wall
-        self.up_at = other.up_at
+        self.up_at, self.may_be_half_stopped = other.up_at, other.may_be_half_stopped
 
     def is_mere_drift(self, found: ResourceState) -> bool:
         """Return whether the resource was changed by hand, so that a repair is not a failure.
@@ -251,6 +252,12 @@ class ResourceSlot:
         if self._drift.until < math.inf:
             rule += f"; it will be restarted at {clock_time(self._drift.until_wall)}"
         return f"{self.name} is {self.state.value}{reason} ({rule})"
+
+    @property
+    def doubt(self) -> str:
+        """A status message about a failed stop that no start has followed; "" if there is none."""
+        text = f"{self.name} could not be stopped earlier: check it, or restart the group"
+        return text if self.may_be_half_stopped else ""
 
     def is_reported(self, state: ResourceState) -> bool:
         """Return whether this deviation was found and reported before."""

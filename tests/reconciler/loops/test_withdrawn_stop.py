@@ -14,7 +14,6 @@ from tests.reconciler.loops.empty_mount_point_setup import NAS, Database, resour
 from tests.reconciler.loops.group_runner_setup import until
 from tests.reconciler.loops.newcomers_setup import FIRST, running
 
-SCRIPT = "type: script, mode: sync, start: {text: '#!/bin/sh'}, stop: {text: '#!/bin/sh'}"
 RUN = replace(FIRST, proven=frozenset(map(resource_digest, resources(disk=NAS).values())))
 STOP, PAUSED = replace(RUN, want=Want.STOP), replace(RUN, paused=True)
 
@@ -58,14 +57,35 @@ async def test_a_resource_that_cannot_be_observed_does_not_fail_the_group(monkey
         assert (runner.phase, runner.stuck, group.db.starts) == (Phase.ONLINE, "", 1)
 
 
-async def test_a_resource_without_a_status_check_is_restarted():
-    group = Database(disk=NAS, db=SCRIPT)
+async def test_the_failed_stop_is_reported_until_a_restart():
+    """Not every type can observe that half of a resource has stopped."""
+    group = Database(disk=NAS)
     async with running(group, RUN) as runner:
         await fail_to_stop(group, "db")
         stops = group.db.stops
         runner.want(RUN)
+        await until(lambda: runner.is_settled)
+        doubt = "db could not be stopped earlier: check it, or restart the group"
+        assert (runner.status().reasons, group.db.stops) == ((doubt,), stops)
+        assert runner.restart("db", "its monitor failed")
         await until(lambda: group.db.starts == 2 and runner.is_settled)
-        assert group.db.stops == stops + 1
+        assert runner.status().reasons == ()
+
+
+async def test_what_another_manager_claims_is_not_stopped_again(monkeypatch):
+    async def claimed(*_):
+        return "Pacemaker manages db"
+
+    group = Database(disk=NAS)
+    async with running(group, RUN) as runner:
+        await fail_to_stop(group, "disk")
+        stops = group.db.stops
+        monkeypatch.setattr("reconciler.loops.group_runner.claim_now", claimed)
+        runner.want(PAUSED)
+        await until(lambda: runner.phase is Phase.ONLINE)
+        runner.want(STOP)
+        await until(lambda: runner.phase is Phase.OFFLINE)
+        assert group.db.stops == stops
 
 
 async def test_maintenance_mode_names_what_has_stopped():
