@@ -183,8 +183,10 @@ class RoleChanges:
         while True:
             self._look(step)
             known = self._own()
-            if await self._write(known, **fields):
-                return known.model_copy(update=fields)
+            new = known.model_copy(update=fields)
+            # A write whose reply was lost may have been stored.
+            if new == known or await self._write(known, **fields):
+                return new
             await self._pause()
 
     def _look(self, step: Step) -> Snapshot:
