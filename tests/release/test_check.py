@@ -1,6 +1,9 @@
 """The release check on a small repository whose stages are targets of its Makefile."""
 
+import json
 import shlex
+import subprocess
+import sys
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -9,7 +12,6 @@ import pytest
 from tests.release import check, page, results
 from tests.release.clone import Refused, git
 from tests.release.stages import STAGES, Stage
-from tests.simulation.__main__ import options_of
 
 ROOT = Path(__file__).parents[2]
 MAKEFILE = """\
@@ -139,6 +141,12 @@ def test_each_stage_names_what_exists(stage):
 
 
 @pytest.mark.parametrize("stage", [one for one in STAGES if "make simulate " in one.command])
-def test_the_simulator_accepts_the_options_of_its_stages(stage):
-    *_, seeds, rest = (word.partition("=")[2] for word in shlex.split(stage.command_at(0)))
-    assert options_of(["--seeds", seeds, *rest.split()]).resume.stem == stage.name
+def test_a_seeds_stage_skips_its_finished_seeds(stage, tmp_path):
+    options = shlex.split(stage.command_at(0))[-1].removeprefix("ARGS=").split()
+    file = tmp_path / options[-1]
+    file.parent.mkdir()
+    done = {"seed": 0, "violation": None, "commit": "abc", "roles": "--roles" in options}
+    file.write_text("".join(json.dumps(done | {"servers": n}) + "\n" for n in (2, 3, 5)))
+    command = [sys.executable, "-m", "tests.simulation", "--seeds", "0:1", *options[:-1], file]
+    output = subprocess.check_output(command, cwd=ROOT, text=True, timeout=300)
+    assert output.endswith("1 in an earlier run; 0 of 1 failed\n")

@@ -15,7 +15,7 @@ import tempfile
 import time
 import traceback
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -183,7 +183,7 @@ def _positive(text: str) -> int:
     raise argparse.ArgumentTypeError(f"{text!r} is no number above 0")
 
 
-def options_of(words: Sequence[str]) -> argparse.Namespace:
+def _options() -> argparse.Namespace:
     names = sorted(guard.name for guard in GUARDS)
     parser = argparse.ArgumentParser(prog="python -m tests.simulation")
     parser.add_argument("--seeds", type=_range, default=(0, 200), help="FIRST:END")
@@ -199,14 +199,14 @@ def options_of(words: Sequence[str]) -> argparse.Namespace:
     parser.add_argument(
         "--without", choices=names, metavar="GUARD", help=f"take one out: {', '.join(names)}"
     )
-    options = parser.parse_args(words)
+    options = parser.parse_args()
     if options.seed is None and (options.trace or options.shrink):
         parser.error("--trace and --shrink need a --seed")
     return options
 
 
 def main() -> int:
-    options = options_of(sys.argv[1:])
+    options = _options()
     taken_out = next((guard for guard in GUARDS if guard.name == options.without), None)
     with without(taken_out) if taken_out else contextlib.nullcontext():
         return Run(options).play() if options.seed is None else one(options)

@@ -8,7 +8,7 @@ from clusterctl.forecast.preview import Impact, ImpactKind
 from clusterctl.planning.rules.stays_down import main_stops
 from reconciler.decide.records import GroupStatus, Ownership, Phase, Wanted
 from reconciler.decide.records.maintenance import Pause
-from tests.clusterctl.cli.test_restored_databases import APP, REDIS, restore
+from tests.clusterctl.cli.databases_setup import APP, REDIS, restore
 from tests.support.cli import instances
 from tests.support.cli.fixtures import KEYS, SPECS, WALL, FakeCluster
 

@@ -2,28 +2,12 @@
 
 import pytest
 
-from reconciler.decide.records import StoreLife
+from tests.clusterctl.cli.databases_setup import APP, REDIS, restore
 from tests.support.cli import instances
-from tests.support.cli.fixtures import KEYS, SPECS, FakeCluster
+from tests.support.cli.fixtures import SPECS, FakeCluster
 
-REDIS = instances.DB.replace("pgsqlms", "redis")
 RENAMED = REDIS.replace("name: db}", "name: sql}").replace("group: db", "group: sql")
-APP = """\
-apiVersion: clusterctl/v1
-kind: Group
-metadata: {name: app}
-spec: {servers: [n1, n2, n3], with: [{group: db}]}
----
-apiVersion: clusterctl/v1
-kind: Resource
-metadata: {name: app-ip}
-spec: {group: app, type: floating-ip, address: 10.77.2.109/24}
-"""
 CHOICE = "the store was once restored, so pg starts by itself only if"
-
-
-def restore(cluster: FakeCluster, generation: int) -> None:
-    cluster.put(KEYS.store_life, StoreLife(store_id="store", generation=generation))
 
 
 @pytest.mark.parametrize("generation", [0, 1])
