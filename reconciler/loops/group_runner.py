@@ -1,13 +1,14 @@
 """Drives one group on this server to its desired state.
 
-It starts the resources in order, keeps them up, and stops them in reverse order.
+It starts the resources in order, keeps them up, and stops them in reverse order. It holds the
+group's phase and epoch; the steps are in `GroupStart`, `GroupRepair` and `GroupStop`.
 
 The runner never decides whether the group may run: each activation asks `may_activate` again, right
 before its irreversible step. The runner reports what it sees as a `LocalGroup` and a `GroupStatus`.
 """
 
 import asyncio
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from reconciler.decide.actions import LocalWant, Want
@@ -18,21 +19,21 @@ from reconciler.decide.servers.other_managers import armed_claim
 from reconciler.decide.snapshot import LocalGroup
 from reconciler.decide.wall_time import clock_time
 from reconciler.loops.act import wait_for
-from reconciler.loops.group_adoption import adopt, let_go
+from reconciler.loops.group_adoption import adopt
 from reconciler.loops.group_freeze import GroupFreeze
 from reconciler.loops.group_pause import GroupPause
+from reconciler.loops.group_repair import GroupRepair
 from reconciler.loops.group_slots import GroupSlots, MakeDriver
 from reconciler.loops.group_start import GroupStart, StartFailed
+from reconciler.loops.group_stop import GroupStop
 from reconciler.loops.instance_specs import pinned, require_no_twin
 from reconciler.loops.other_managers import claim_now
 from reconciler.loops.resource_slot import UNKNOWN_PAUSE_S, ResourceSlot, first_change
-from reconciler.loops.restart_budget import RestartBudget
-from reconciler.loops.start_order import is_storage, wanted, why_unwanted, with_dependents
+from reconciler.loops.start_order import wanted, why_unwanted, with_dependents
 from reconciler.loops.state import AgentState
 from reconciler.loops.stray_gate import StrayGate
 from reconciler.ports.driver import Permit, PermitExpired, ResourceError, ResourceState
 from specs.diff import disturbs
-from specs.group import GroupSpec
 from specs.instances import is_instance
 from specs.resource import Resource
 
@@ -65,16 +66,12 @@ class GroupRunner:
         self._revision = 0
         self._kick = asyncio.Event()
         self._resumed = asyncio.Event()  # set while the group is not paused
-        self._restarts = RestartBudget(state, group)
         self._unstartable: str | None = None
         self._stop_actions: tuple[str, ...] = ()
         self.failure, self.stuck = "", ""
         self._fails_everywhere = False
         self._failed_spec, self._stuck_untried, self._stop_tries = "", False, 0
-        self._left: tuple[str, ...] = ()  # never ran, and could not be stopped
         self._unwanted: list[str] = []  # why resources stay stopped with another one
-        self._stale: list[str] = []  # could not be stopped before the repair of their storage
-        self._migrating, self._migrated_to = False, ""
         self._is_outdated = False
         self._has_started = bool(adopted)  # any resource, in this boot
         self._is_unused = adopted is None  # a damaged list of started resources is empty
@@ -84,6 +81,8 @@ class GroupRunner:
         self._here = GroupSlots(group, state, make_driver, adopted)
         self._start = GroupStart(state, self._here, self.permit)
         self._start.adopt(came_up or {})
+        self._stop = GroupStop(state, self._here, self._start, self._freeze)
+        self._repair = GroupRepair(state, self._here, self._stop)
         self._pause = GroupPause(self._here, self._freeze, self.permit)
         self._gate = StrayGate(state, self._here)
         self._later: tuple[str, ...] = ()  # new resources that start while the others run
@@ -208,14 +207,14 @@ class GroupRunner:
             replaced = new is not None and (new.want is not Want.RUN or new.epoch != want.epoch)
             if want.want is Want.RUN and replaced:
                 return
-            if self._migrating and new is not None and new.migrate_to != want.migrate_to:
+            if self._stop.is_migrating and new is not None and new.migrate_to != want.migrate_to:
                 return  # a stop of the group was requested instead
 
     async def _reach(self, want: LocalWant) -> None:
         if want.want is Want.RUN:
             await self._run_at(want)
         else:
-            await self._stop(want)
+            await self._stop_at(want)
 
     # -- running -----------------------------------------------------------------------------
 
@@ -249,9 +248,10 @@ class GroupRunner:
                 # Remember which request was brought up: a newer one ends the watch below.
                 current, revision = self._want, self._revision
                 await self._bring_up(current)
-                if stale := [name for name in self._stale if name in self.slots]:
-                    self._stale, self._settled = [], False
-                    await self._deactivate(with_dependents(stale, self._here.running()), want.epoch)
+                if stale := [name for name in self._repair.stale if name in self.slots]:
+                    self._repair.stale, self._settled = [], False
+                    users = with_dependents(stale, self._here.running())
+                    await self._stop.deactivate(users, want.epoch)
                     continue
                 await self._watch_and_start(current, revision)
             except PermitExpired as error:
@@ -281,7 +281,7 @@ class GroupRunner:
         await self._here.resume_upkeep(self.permit(want.epoch))
         if self._is_paused() and not await claim_now(self._state, self.group):
             # Its status must name the resources that have stopped.
-            self._here.hold(wanted(self._specified(), want.stopped_resources))
+            self._here.hold(wanted(self._here.specified(), want.stopped_resources))
         for name in unstopped:
             if await self._deviates(name):
                 return
@@ -323,17 +323,17 @@ class GroupRunner:
         """
         if self.slots:
             try:
-                await self._deactivate(list(self.slots), want.epoch)
+                await self._stop.deactivate(list(self.slots), want.epoch)
             except ResourceError:
                 self._epoch = want.epoch
                 raise
-        self._restarts.clear()
-        self._asked, self._stale = None, []
+        self._repair.begin_epoch()
+        self._asked = None
         self._here.rested.clear()
         self._start.begin_epoch()
         self.failure = self.stuck = ""
         self._is_outdated = False
-        self._left, self._migrated_to = (), ""
+        self._stop.begin_epoch()
         self._epoch = self._begun = want.epoch
         self._set_phase(Phase.STARTING)
 
@@ -345,15 +345,15 @@ class GroupRunner:
             raise PermitExpired("this server has not read the group's specs yet")
         if claim := await claim_now(self._state, self.group):
             raise PermitExpired(str(claim))
-        resources = wanted(self._specified(), want.stopped_resources)
+        resources = wanted(self._here.specified(), want.stopped_resources)
         older = pinned(resources, self._here.running(), self._start.came_up.__contains__)
         resources, self._is_outdated = resources | older, bool(older)
-        self._unwanted = why_unwanted(self._specified(), want.stopped_resources)
+        self._unwanted = why_unwanted(self._here.specified(), want.stopped_resources)
         if want.adopts:
             await self._adopt(resources, want.epoch)
         await self._gate.require_open(resources)
         known = {**resources, **self._here.rested}
-        self._here.hold({n: r for n, r in self._specified().items() if n not in known})
+        self._here.hold({n: r for n, r in self._here.specified().items() if n not in known})
         changed = [
             name
             for name, slot in self.slots.items()
@@ -367,7 +367,7 @@ class GroupRunner:
             # running.
             ran = [name for name in gone if self._start.has_run(name)]
             ending = {*gone, *with_dependents(ran, self._here.running())}
-            await self._deactivate_all(want, ending)
+            await self._stop.deactivate_all(want, ending)
         require_no_twin(self._state, resources)
         await self._start.find_survivors(resources, want)
         began = self._state.clock.now()
@@ -423,7 +423,7 @@ class GroupRunner:
         The background start is cancelled when this call returns.
         """
         if self._later:
-            resources = wanted(self._specified(), want.stopped_resources)
+            resources = wanted(self._here.specified(), want.stopped_resources)
             beside = asyncio.create_task(self._start.start(self._later, resources, want))
             beside.add_done_callback(lambda _: self._alarm.set())
             self._beside = beside
@@ -464,7 +464,8 @@ class GroupRunner:
                 self._publish()
                 return
             if self._asked is not None:
-                await self._restart_as_asked(*self._asked)
+                (resource, reason), self._asked = self._asked, None
+                await self._repair.stop_as_asked(resource, reason, self._epoch)
                 return
             resting = self._start.retries
             up = {
@@ -488,7 +489,7 @@ class GroupRunner:
         """Check a resource, and return True if it needs a restart or has made the group fail."""
         slot = self.slots[name]
         observation = await self._freeze.look_at(slot)
-        disks = await self._disk_problems(slot.resource, observation.state)
+        disks = await self._repair.disk_problems(slot.resource, observation.state)
         if self._is_paused():
             return True
         if observation.state is ResourceState.UNKNOWN:
@@ -504,63 +505,11 @@ class GroupRunner:
         self._publish()
         if not repaired:
             return False
-        if slot.is_mere_drift(observation.state):
-            slot.repairs += 1
-        elif disks:
-            # A restart would make this side the only current one, and could strand the group here.
-            self._fail(f"{name} is {observation.state.value}, and {disks[0]}")
-            return True
-        elif self._restarts.take(name):
-            slot.restarts += 1
+        if failure := self._repair.count(slot, observation, disks):
+            self._fail(failure)
         else:
-            reason = f": {observation.reason}" if observation.reason else ""
-            self._fail(f"{name} is {observation.state.value} and has no restarts left{reason}")
-            return True
-        if is_storage(slot.resource):
-            await self._stop_users(name)
-        if observation.state is not ResourceState.INACTIVE:
-            await slot.deactivate(self._epoch)
+            await self._repair.stop_deviant(slot, observation.state, self._epoch)
         return True
-
-    async def _stop_users(self, storage: str) -> None:
-        """Stop the resources that use storage which is about to be repaired.
-
-        They would write to the empty mount point, and keep those files open below the new mount.
-        """
-        slots = self.slots
-        users = [
-            name
-            for name in with_dependents([storage], self._here.running())
-            if name != storage and slots[name].is_up
-            if slots[name].state is not ResourceState.INACTIVE  # it is left stopped on purpose
-        ]
-        if users:
-            try:
-                await self._deactivate(users, self._epoch)
-            except ResourceError:
-                # Its stop script may be on that storage, which is no reason to reset the server.
-                self._stale = [name for name in users if name in self.slots]
-
-    async def _restart_as_asked(self, resource: str | None, reason: str) -> None:
-        self._asked = None
-        named = list(self.slots)
-        if resource is not None:
-            named = with_dependents([resource], self._here.running())
-        names = sorted(name for name in named if name in self.slots)
-        if not self._restarts.take(resource):
-            return  # another failure has used the last restart meanwhile
-        self._state.events.emit(
-            "resources_restarted", group=self.group, resources=names, reason=reason
-        )
-        await self._deactivate(names, self._epoch)
-
-    async def _disk_problems(self, resource: Resource, found: ResourceState) -> tuple[str, ...]:
-        """Check the system disk right after a mirror failure; the periodic check may be late."""
-        if found in (ResourceState.ACTIVE, ResourceState.UNKNOWN) or resource.spec.mirror() is None:
-            return ()
-        known = self._state.readiness.disk_problems if self._state.readiness else ()
-        check = self._state.check_system_disk
-        return known or (await check() if check else ())
 
     @property
     def restarts_left(self) -> int:
@@ -568,7 +517,7 @@ class GroupRunner:
         return self.restarts_left_for(None)
 
     def restarts_left_for(self, resource: str | None) -> int:
-        return self._restarts.left_for(resource)
+        return self._repair.restarts.left_for(resource)
 
     def _fail(
         self, reason: str, *, everywhere: bool = False, unstartable: str | None = None
@@ -580,7 +529,7 @@ class GroupRunner:
 
     # -- stopping ----------------------------------------------------------------------------
 
-    async def _stop(self, want: LocalWant) -> None:
+    async def _stop_at(self, want: LocalWant) -> None:
         """Stop the group's resources that were started at the requested epoch or earlier.
 
         For a RELEASE request, the epoch is first recorded as abandoned, so that it cannot be
@@ -592,7 +541,7 @@ class GroupRunner:
             self.stuck = problem
             self._publish()
             return
-        if want.want is Want.RELEASE and not self._drop_epoch(want.epoch):
+        if want.want is Want.RELEASE and not self._stop.drop_epoch(want.epoch):
             return
         if self.phase is Phase.OFFLINE and self._epoch == want.epoch and not self.slots:
             self._publish()
@@ -600,21 +549,21 @@ class GroupRunner:
         if want.lets_go:
             await self._let_go(want)
             return
-        await self._migrate(want)
+        if self.phase is Phase.ONLINE:
+            await self._stop.migrate(want)
         if self.phase is not Phase.STOPPING:
             self._set_phase(Phase.STOPPING)
         # After a restart of the agent, a resource counts as stopped only once it was seen stopped.
         # What this server did not start is not cleaned up if it may be another manager's.
         if self._here.has_lost_its_list or not await claim_now(self._state, self.group):
-            self._here.hold(self._specified())
+            self._here.hold(self._here.specified())
         began = self._state.clock.now()
         try:
-            await self._deactivate_all(want, set(self.slots))
+            await self._stop.deactivate_all(want, set(self.slots))
         except ResourceError as error:
             self.stuck, self._stop_actions = str(error), self._here.stop_actions()
             self._stop_tries += 1
-            untried = self._is_untried(self._here.unstopped, want)
-            self._stuck_untried = untried or not self._has_started
+            self._stuck_untried = self._stop.is_untried(want) or not self._has_started
             self._state.events.emit("group_stop_failed", group=self.group, reason=self.stuck)
             self._publish()
             return
@@ -634,18 +583,13 @@ class GroupRunner:
     def _end_stop(self, epoch: int) -> None:
         """Forget what a completed stop has made obsolete. The failure of this epoch remains."""
         self.failure = self.failure if epoch == self._epoch else ""
-        self.stuck, self._epoch, self._asked, self._stale = "", epoch, None, []
+        self.stuck, self._epoch, self._asked, self._repair.stale = "", epoch, None, []
 
     async def _let_go(self, want: LocalWant) -> None:
         """Give the group up without stopping it."""
         self._set_phase(Phase.STOPPING)
-        specified = self._specified().items()
-        self._here.hold({n: r for n, r in specified if not r.spec.why_not_adoptable()})
-        # One that was added during the release cannot run without the cluster.
-        bound = [n for n, slot in self.slots.items() if slot.resource.spec.why_not_adoptable()]
         try:
-            await self._deactivate(bound, want.epoch)
-            await let_go(self._state, self._here, want.epoch)
+            await self._stop.let_go(want.epoch)
         except ResourceError as error:
             self.stuck = str(error)
             self._stop_tries += 1
@@ -661,78 +605,11 @@ class GroupRunner:
             "group_left_running", group=self.group, epoch=want.epoch, reason=want.cause.text
         )
 
-    async def _migrate(self, want: LocalWant) -> None:
-        """Live-migrate the group to its next server, if all its resources support that."""
-        slots = list(self.slots.values())
-        whole = self.phase is Phase.ONLINE and slots and all(slot.is_up for slot in slots)
-        if not want.migrate_to or not whole:
-            return
-        self._migrating = True
-        try:
-            arrived = await asyncio.gather(
-                *(slot.migrate(want.epoch, want.migrate_to) for slot in slots)
-            )
-        finally:
-            self._migrating = False
-        self._migrated_to = want.migrate_to if all(arrived) else ""
-
-    async def _deactivate_all(self, want: LocalWant, names: set[str]) -> None:
-        """Stop these resources. Raises `ResourceError` if a resource does not stop.
-
-        A failed stop may be ignored for a resource that never ran. Such a resource must not block
-        the stop of the others, and no other server starts it. A group is never released in this way
-        if the resource has a final action.
-        """
-        proven = self._start.proven(self._specified(), want)
-        while left := names & set(self.slots):
-            try:
-                await self._deactivate(sorted(left), want.epoch)
-            except ResourceError:
-                stuck = self._here.unstopped
-                if want.want is Want.STOP or not proven or not self._is_untried(stuck, want):
-                    raise
-                if want.want is Want.RELEASE and self._here.stop_actions():
-                    raise
-                self._here.leave(stuck)
-                self._left = tuple(sorted({*self._left, *stuck}))
-
-    def _is_untried(self, names: Collection[str], want: LocalWant) -> bool:
-        """Return whether none of these resources ever ran, here or elsewhere."""
-        known = {name: self.slots[name].resource for name in names if name in self.slots}
-        return bool(known) and not self._start.proven(known, want)
-
-    def _drop_epoch(self, epoch: int) -> bool:
-        """Record on disk that this server has abandoned the epoch, and return True if saved.
-
-        If saving fails, as on a full disk, it is retried later. The group is not released until
-        then.
-        """
-        try:
-            self._state.drop_epoch(self.group, epoch)
-        except OSError as error:
-            reason = f"cannot record on disk that this server abandoned epoch {epoch}: {error}"
-            self._state.events.emit("group_stop_failed", group=self.group, reason=reason)
-            return False
-        return True
-
-    async def _deactivate(self, names: list[str], epoch: int) -> None:
-        """Stop these resources in order. Raises `ResourceError` if one does not stop."""
-        await self._freeze.end()
-        group = self._group_spec()
-        await self._here.deactivate(names, epoch, group.deactivation_retries if group else 0)
-
     # -- reporting ---------------------------------------------------------------------------
 
     def _shows_life(self) -> bool:
         quiet = (ResourceState.INACTIVE, ResourceState.UNKNOWN)
         return any(slot.state not in quiet for slot in self.slots.values())
-
-    def _specified(self) -> Mapping[str, Resource]:
-        return self._state.specs.resources_of(self.group) if self._state.specs else {}
-
-    def _group_spec(self) -> GroupSpec | None:
-        group = self._state.specs.groups.get(self.group) if self._state.specs else None
-        return group.spec if group else None
 
     def _set_phase(self, phase: Phase) -> None:
         if phase is not self.phase:
@@ -751,12 +628,12 @@ class GroupRunner:
             stuck_untried=bool(self.stuck) and self._stuck_untried,
             unused=self._is_unused and not self._shows_life(),
             lacks_type=bool(self.stuck and self._here.unmanageable()),
-            left=self._left,
+            left=self._stop.left,
             fails_everywhere=bool(self.failure) and self._fails_everywhere,
             unstartable=self._unstartable if self.failure else None,
             stop_actions=self._stop_actions if self.stuck else (),
             came_up=tuple(self._start.came_up) if is_over else (),
-            migrated_to=self._migrated_to,
+            migrated_to=self._stop.migrated_to,
             paused=self._pause.is_on,
         )
         if self._state.local_groups.get(self.group) != local:
@@ -786,7 +663,7 @@ class GroupRunner:
         still = FROZEN if self._freeze.is_on else self._gate.reason
         reasons = tuple(text for text in (self.failure, self.stuck, still, *left, *waits) if text)
         reasons = tuple(dict.fromkeys(reasons))
-        slots = self._here.shown(self._specified())
+        slots = self._here.shown(self._here.specified())
         specs = self._state.specs
         found: dict[str, Any] = {
             "epoch": self._epoch,

@@ -84,6 +84,10 @@ class GroupSlots:
                 if name not in self.slots and seen.state is ResourceState.INACTIVE:
                     self.rested[name] = slot
 
+    def specified(self) -> Mapping[str, Resource]:
+        """Return the group's resources in the newest specs."""
+        return self._state.specs.resources_of(self.group) if self._state.specs else {}
+
     def running(self) -> dict[str, Resource]:
         return {name: slot.resource for name, slot in self.slots.items()}
 
@@ -126,8 +130,7 @@ class GroupSlots:
 
     def current(self, name: str) -> ResourceSpec:
         """Return a resource's newest spec, whose recovery settings apply even while it stops."""
-        specs = self._state.specs
-        newest = specs.resources_of(self.group).get(name) if specs else None
+        newest = self.specified().get(name)
         return (newest or (self.slots.get(name) or self.rested[name]).resource).spec
 
     def stop_actions(self) -> tuple[str, ...]:

@@ -51,7 +51,7 @@ async def test_what_is_gone_while_it_is_frozen_is_no_drift() -> None:
         await until(lambda: driver.looks > looks)
         assert runner.settled_at > settled_at, "start delays of monitors begin anew"
         assert driver.starts == 1
-        assert runner._restarts._used == {}
+        assert runner._repair.restarts._used == {}
 
 
 async def test_a_look_that_overlaps_a_freeze_says_nothing() -> None:

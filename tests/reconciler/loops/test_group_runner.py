@@ -374,7 +374,7 @@ async def test_periodic_looks_keep_their_waiter_and_find_what_it_misses(
 
     monkeypatch.setattr(resource_slot, "OBSERVE_EVERY_S", 0.0)
     async with running(driver := Counting()) as runner:
-        runner._here.hold(runner._specified())
+        runner._here.hold(runner._here.specified())
         found = await resource_slot.first_change(runner.slots, (), runner._state, lambda: True)
     assert found == (["address"] if ends_at == 3 else [])
     assert (driver.waiters, driver.looks) == (1, min(ends_at, resource_slot.CHECKS_PER_WAIT))
