@@ -170,7 +170,9 @@ class AgentLoops:
                     self.state.events.emit(
                         "remembered_unreadable", group=group, resource=name, error=str(error)
                     )
-            self._add_runner(group, resources, int(started["epoch"]), started.get("came_up"))
+            epoch, came_up = int(started["epoch"]), started.get("came_up")
+            for name, slot in self._add_runner(group, resources, epoch, came_up).slots.items():
+                slot.may_be_half_stopped = name in started.get("half_stopped", ())
 
     def _add_runner(
         self,

@@ -276,8 +276,8 @@ class GroupRunner:
         if self.failure or not was_stopping:
             return
         unstopped = [name for name in self._here.unstopped if self._here.is_up(name)]
-        for name in unstopped:  # a restart could fail the group, or wait for the store
-            self.slots[name].may_be_half_stopped = True
+        # A restart could fail the group, or wait for the store.
+        self._here.mark_half_stopped(unstopped)
         await self._here.resume_upkeep(self.permit(want.epoch))
         if self._is_paused() and not await claim_now(self._state, self.group):
             # Its status must name the resources that have stopped.

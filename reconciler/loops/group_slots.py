@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from typing import Any
 
 from reconciler.loops.failed_storage import kill_without_storage
@@ -194,10 +195,22 @@ class GroupSlots:
         try:
             policy = self._state.store_loss[self.group] = self._state.policy_of(self.group)
             started = {"epoch": epoch, "resources": dumped, "on_store_loss": policy}
-            started["came_up"] = dict(came_up)
+            started |= {"came_up": dict(came_up), "half_stopped": self._half_stopped()}
             self._state.local_state.save_started(self.group, started)
         except OSError as error:
             raise ResourceError(f"cannot save the list of started resources: {error}") from error
+
+    def mark_half_stopped(self, names: Iterable[str]) -> None:
+        """Report that these resources may have stopped in part, also after an agent restart."""
+        for name in self.slots.keys() & names:
+            self.slots[name].may_be_half_stopped = True
+        saved = self._state.local_state
+        with suppress(OSError):  # a message is no reason to fail a running group
+            if started := saved.started_groups().get(self.group):
+                saved.save_started(self.group, {**started, "half_stopped": self._half_stopped()})
+
+    def _half_stopped(self) -> list[str]:
+        return sorted(name for name, slot in self.slots.items() if slot.may_be_half_stopped)
 
     def shown(self, known: Mapping[str, Resource]) -> list[ResourceSlot]:
         """Return the resources to list in the group's status, sorted by name.

@@ -101,7 +101,7 @@ class ResourceSlot:
                         self._named(error), retry=error.retry, everywhere=error.everywhere
                     ) from error
                 await self._state.clock.sleep(self._state.jitter(RETRY_PAUSE_S))
-        self.up_at, self.may_be_half_stopped = self._state.clock.now(), False
+        self.up_at = self._state.clock.now()
         self.start_ms = (self.up_at - began) * 1000
         self._note(ResourceState.ACTIVE, "")
         self._emit("resource_started", permit.epoch, duration_ms=round(self.start_ms, 1))
@@ -255,7 +255,7 @@ class ResourceSlot:
 
     @property
     def doubt(self) -> str:
-        """A status message about a failed stop that no start has followed; "" if there is none."""
+        """A status message about a failed stop that was never completed; "" if there is none."""
         text = f"{self.name} could not be stopped earlier: check it, or restart the group"
         return text if self.may_be_half_stopped else ""
 
@@ -334,6 +334,8 @@ class ResourceSlot:
         self.state, self.reason = state, reason
         if state is not ResourceState.UNKNOWN:
             self._last_known = state
+        if state is ResourceState.INACTIVE:
+            self.may_be_half_stopped = False
 
     def _named(self, error: ResourceError) -> str:
         """Return the error's message, with this resource's name included."""

@@ -46,8 +46,8 @@ class LocalState(Protocol):
         """Return the saved records of the groups that may be running on this server.
 
         Each has {"epoch": int, "resources": {name: spec as JSON}, "on_store_loss": "keep" or
-        "stop", "came_up": {name: digest of its spec}}. If the saved file is damaged, it has no
-        resources.
+        "stop", "came_up": {name: digest of its spec}, "half_stopped": [names whose stop failed]}.
+        If the saved file is damaged, it has no resources.
         """
         ...
 

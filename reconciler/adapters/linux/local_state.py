@@ -122,13 +122,14 @@ class FileLocalState:
         for path in json_files(self._groups):
             content = read_json(path) or {}
             epoch, resources = content.get("epoch"), content.get("resources")
-            came_up = content.get("came_up")
+            came_up, half_stopped = content.get("came_up"), content.get("half_stopped")
             found[path.stem] = {
                 "epoch": epoch if isinstance(epoch, int) else 0,
                 "resources": resources if isinstance(resources, dict) else {},
                 # older versions did not save this, and kept every group
                 "on_store_loss": content.get("on_store_loss", "keep") if content else "stop",
                 "came_up": came_up if isinstance(came_up, dict) else {},
+                "half_stopped": half_stopped if isinstance(half_stopped, list) else [],
             }
         return found
 

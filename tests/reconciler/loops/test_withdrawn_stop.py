@@ -1,14 +1,17 @@
 """A server that regains the store runs its group again at the same epoch, whatever its stop did."""
 
 import asyncio
-from dataclasses import replace
+from dataclasses import fields, replace
 
 import pytest
 
+from reconciler.adapters.linux.local_state import FileLocalState
 from reconciler.decide.actions import Want
 from reconciler.decide.records import Phase
 from reconciler.decide.snapshot import resource_digest
+from reconciler.loops.agent_loops import AgentLoops, AgentPorts
 from reconciler.loops.group_runner import GroupRunner
+from reconciler.loops.readiness import StartChecks
 from reconciler.ports.driver import Observation, ResourceState
 from tests.reconciler.loops.empty_mount_point_setup import NAS, Database, resources
 from tests.reconciler.loops.group_runner_setup import until
@@ -70,6 +73,40 @@ async def test_the_failed_stop_is_reported_until_a_restart():
         assert runner.restart("db", "its monitor failed")
         await until(lambda: group.db.starts == 2 and runner.is_settled)
         assert runner.status().reasons == ()
+
+
+async def test_a_change_without_a_restart_keeps_the_report():
+    group = Database(disk=NAS)
+    async with running(group, RUN) as runner:
+        await fail_to_stop(group, "disk")
+        runner.want(RUN)
+        await until(lambda: runner.is_settled)
+        old, reasons = runner.slots["disk"], runner.status().reasons
+        group.change(disk=NAS + ", stopTimeout: 77s")
+        await until(lambda: runner.slots["disk"] is not old and runner.slots["disk"].is_up)
+        assert runner.status().reasons == reasons != ()
+
+
+async def test_the_next_agent_reports_the_failed_stop_too(tmp_path):
+    group = Database(disk=NAS)
+    group.state.local_state = FileLocalState(tmp_path, tmp_path)
+    async with running(group, RUN) as runner:
+        await fail_to_stop(group, "db")
+        runner.want(RUN)
+        await until(lambda: runner.is_settled)
+        reasons = runner.status().reasons
+    ports = dict.fromkeys(field.name for field in fields(AgentPorts))
+    ports |= {"make_driver": group._driver, "start_checks": StartChecks(None, None)}
+    ports["read_resource"] = lambda saved: group.state.specs.resources[saved["metadata"]["name"]]
+    loops = AgentLoops(group.state, AgentPorts(**ports))
+    loops._adopt()
+    group.runner = loops.runners["web"]
+    async with running(group, RUN) as runner:
+        await until(lambda: runner.is_settled)
+        assert runner.status().reasons == reasons != ()
+        assert runner.restart("db", "its monitor failed")
+        await until(lambda: not runner.status().reasons and runner.is_settled)
+    assert group.state.local_state.started_groups()["web"]["half_stopped"] == []
 
 
 async def test_what_another_manager_claims_is_not_stopped_again(monkeypatch):
