@@ -139,6 +139,20 @@ async def plain_stop_that_fails(cluster: SimCluster) -> None:
     expect(boots(cluster) == before, "no server is reset")
 
 
+async def store_outage_beside_a_failed_stop(cluster: SimCluster) -> None:
+    """The servers hear each other, so only a fence could take the group, and none is reset."""
+    await all_up(cluster)
+    before = boots(cluster)
+    cluster.world.cannot_stop.add("a-0")
+    cluster.operate(OperationKind.STOP, "group/a")
+    await asyncio.sleep(10.0)
+    cluster.world.store_stall_until = cluster.loop.now + 40.0
+    await asyncio.sleep(60.0)
+    expect(boots(cluster) == before, "no server is reset")
+    cluster.world.cannot_stop.clear()
+    await until(cluster, lambda: not is_active(cluster, "a-0"), "a stops", LONGEST_PAUSE_S)
+
+
 async def hangs_wherever_it_runs(cluster: SimCluster) -> None:
     """A group that ran well and cannot be stopped any more, on no server: one is reset for it."""
     await all_up(cluster)
@@ -210,6 +224,7 @@ STORIES = (
     program_that_nobody_installed,
     new_script_that_cannot_be_stopped,
     plain_stop_that_fails,
+    store_outage_beside_a_failed_stop,
     owners_crash_in_succession,
 )
 LONG_STORIES = (hangs_wherever_it_runs, outage_that_passes, takes_its_server_with_it)

@@ -102,7 +102,27 @@ def test_a_fence_after_a_restore_spares_a_server_that_has_reported_its_guid() ->
     assert outcome.violation is None, "\n".join(outcome.trace[-60:])
 
 
-STORIES = (nobody_acts_before_it_is_said, the_owner_is_cut_off)
+async def a_blocked_stop_holds_back_no_other_group(cluster: SimCluster) -> None:
+    """A plain stop resets no server, but after a restore every group waits for that server."""
+    cluster.world.state.store_id = OLD
+    await all_up(cluster)
+    cluster.world.cannot_stop.add("a-0")
+    cluster.operate(OperationKind.STOP, "group/a")
+    await until(cluster, lambda: blocked(cluster), "a is blocked")
+    restore(cluster, back_up(cluster))
+    await never(cluster, lambda: happened(cluster, "machine_reset") > 0, "an early reset", 15.0)
+    await say_restored(cluster)
+    await until(cluster, lambda: not actives(cluster, "b"), "b stops")
+    await until(cluster, lambda: not actives(cluster), "the reset ends a", 60.0)
+    cluster.world.cannot_stop.clear()
+    await until(cluster, lambda: bool(actives(cluster, "b")), "b runs again", 120.0)
+
+
+STORIES = (
+    nobody_acts_before_it_is_said,
+    the_owner_is_cut_off,
+    a_blocked_stop_holds_back_no_other_group,
+)
 
 
 @pytest.mark.parametrize("seed", [1])

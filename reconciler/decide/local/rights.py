@@ -46,13 +46,21 @@ from reconciler.decide.servers.membership import (
     named_in_slot,
     own_groups,
     proven_off,
+    reachable_peers,
     session_proven,
     unreadable,
 )
 from reconciler.decide.servers.other_managers import armed_claim
 from reconciler.decide.servers.pause import pause_of_group, pause_on
 from reconciler.decide.servers.promises import broken_promise
-from reconciler.decide.servers.store_life import FORKED, RESTORED, doubt, first_epoch, is_replaced
+from reconciler.decide.servers.store_life import (
+    FORKED,
+    RESTORED,
+    doubt,
+    first_epoch,
+    is_replaced,
+    left_from_before,
+)
 from reconciler.decide.snapshot import LocalGroup, Snapshot, Specs
 from specs.instances import is_instance, plain_name
 
@@ -260,8 +268,7 @@ def why_no_reset(snapshot: Snapshot, group: str, local: LocalGroup) -> str:
         return "the final action of the resource is block"
     if is_cluster_stopped(snapshot) and (_is_owner(snapshot, group) or _stays(snapshot, group)):
         return "the cluster is stopped"
-    # A restarted agent has no session yet. The limits hold until the dead-man timer expires.
-    if not (_is_owner(snapshot, group) or (_stays(snapshot, group) and not is_overdue(snapshot))):
+    if not (_is_owner(snapshot, group) or _may_outlast_the_session(snapshot, group)):
         return ""
     if (pause := pause_on(snapshot, snapshot.me)) is not None:
         return pause_words(pause)
@@ -289,6 +296,24 @@ def _stays(snapshot: Snapshot, group: str) -> bool:
     """
     is_lost = is_isolated(snapshot) or proven_off(snapshot, snapshot.me, snapshot.boot_id)
     return group in own_groups(snapshot) and _needs_fence(snapshot, group) and not is_lost
+
+
+def _may_outlast_the_session(snapshot: Snapshot, group: str) -> bool:
+    """Return whether the group may remain here during a restart of the agent or a store outage."""
+    if not _stays(snapshot, group):
+        return False
+    if not is_overdue(snapshot):
+        return True
+    # After a restore, this server gets no session and no group starts until this one has stopped.
+    is_awaited = group in left_from_before(snapshot)
+    is_kept = snapshot.ownerships[group].record.on_store_loss != STOP
+    return is_kept and not is_awaited and not _is_unheard(snapshot)
+
+
+def _is_unheard(snapshot: Snapshot) -> bool:
+    """Return whether too few servers hear this one to contradict a false report that it is off."""
+    hearing = [snapshot.me not in peer.sees_silent for peer in reachable_peers(snapshot).values()]
+    return not all(hearing) and (1 + sum(hearing)) * 2 <= len(snapshot.specs.servers)
 
 
 def _left_by_another_boot(snapshot: Snapshot, group: str) -> bool:

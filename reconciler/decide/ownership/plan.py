@@ -242,7 +242,7 @@ def _owned(case: GroupCase, record: Ownership) -> GroupPlan:
     if where in (Standing.ONLINE, Standing.SUSPECT):
         return GroupPlan(verdict=quiet(case))
     if where is Standing.STORE_ISOLATED and record.on_store_loss != STOP:
-        return GroupPlan(verdict=_without_the_store(case, record))
+        return GroupPlan(verdict=cannot_stop(case, record) or _without_the_store(case, record))
     if (at_once := _without_proof(case, record)) is not None:
         return at_once
     due = expires_at(case.snapshot, record)

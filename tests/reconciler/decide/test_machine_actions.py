@@ -141,6 +141,7 @@ def test_an_operators_clear_ends_and_an_unknown_server_is_named() -> None:
 def test_what_cannot_be_stopped_resets_a_server_without_proof_beyond_every_limit() -> None:
     scene = Scene("n1").own("n1", releasing=True).no_session("n2").no_session("n3")
     scene.local("web", Phase.STOPPING, stuck="it does not go")
+    scene.silence("n2").silence("n3").at(100)
     scene.proof_at -= 100
     snapshot = taken(scene.snapshot(), *[1.0] * 20)
     effects = scene.decide().effects
@@ -149,12 +150,18 @@ def test_what_cannot_be_stopped_resets_a_server_without_proof_beyond_every_limit
 
 
 @pytest.mark.parametrize(
-    ("proofs", "proof_age_s", "resets"),
-    [(["released", "fenced"], 0, False), (["released", "fenced"], 100, True), (["none"], 0, True)],
+    ("proof", "policy", "proof_age_s", "resets"),
+    [
+        ("fenced", "keep", 0, False),
+        ("fenced", "keep", 100, False),
+        ("fenced", "stop", 0, False),
+        ("fenced", "stop", 100, True),
+        ("none", "keep", 0, True),
+    ],
 )
-def test_a_restarted_agent_keeps_the_limits_of_resets(proofs, proof_age_s, resets) -> None:
-    scene = Scene("n1").group("web", proofs=proofs)
-    scene.own("n1", releasing=True, resets=(WALL - 60,))
+def test_the_limits_of_resets_without_a_session(proof, policy, proof_age_s, resets) -> None:
+    scene = Scene("n1").group("web", proofs=["released", proof])
+    scene.own("n1", releasing=True, resets=(WALL - 60,), on_store_loss=policy)
     scene.local("web", Phase.STOPPING, stuck="it does not go")
     scene.proof_at -= proof_age_s
     effects = decide_locally(replace(scene.snapshot(), own_session=None)).effects

@@ -1,8 +1,11 @@
 """What could run, runs: when a group that failed is tried again, where, and what counts."""
 
+from dataclasses import replace
+
 import pytest
 
 from reconciler.decide.actions import ResetSelf
+from reconciler.decide.decide import decide_locally
 from reconciler.decide.ownership.retry import counted, next_try, pause_after, repeated_losses
 from reconciler.decide.records import (
     Failure,
@@ -223,6 +226,11 @@ def reset_for_web_before(scene: Scene, ago: float) -> Scene:
     return scene.put("verdicts", "web", record)
 
 
+def cut_off(scene: Scene) -> Scene:
+    scene.proof_at -= 100
+    return scene.silence("n1").silence("n3").at(100)
+
+
 def resets(scene: Scene) -> list[ResetSelf]:
     return [effect for effect in scene.decide().effects if isinstance(effect, ResetSelf)]
 
@@ -232,13 +240,33 @@ def test_what_cannot_be_stopped_costs_its_server() -> None:
     assert reset.tell_first
 
 
-def test_a_plain_stop_that_fails_costs_no_server_while_it_proves_its_ownership() -> None:
+def test_a_plain_stop_that_fails_costs_no_server_unless_it_is_cut_off() -> None:
     scene = stuck().own("n2", epoch=5, releasing=True, wanted=Wanted.OFFLINE)
     assert not resets(scene)
     assert not scene.decide().own_writes  # no release: it may still run
     assert not resets(scene.no_session("n2"))  # the agent restarts; only a fence takes the group
     scene.proof_at -= 100
-    assert resets(scene)
+    assert not resets(scene), "the store is down"
+    assert resets(cut_off(scene))
+
+
+@pytest.mark.parametrize(("deaf", "is_reset"), [(["n1"], False), (["n1", "n3"], True)])
+def test_a_server_that_no_majority_hears_is_cut_off_too(deaf, is_reset) -> None:
+    scene = stuck().own("n2", epoch=5, releasing=True, wanted=Wanted.OFFLINE)
+    scene.proof_at -= 100
+    snapshot = scene.snapshot()
+    peers = dict(snapshot.peers.peers)
+    peers |= {name: replace(peers[name], sees_silent=frozenset({"n2"})) for name in deaf}
+    effects = decide_locally(replace(snapshot, peers=replace(snapshot.peers, peers=peers))).effects
+    assert any(isinstance(effect, ResetSelf) for effect in effects) is is_reset
+
+
+def test_a_failed_stop_is_still_reported_when_its_server_has_lost_the_store() -> None:
+    scene = Scene().own("n2", epoch=5, releasing=True).no_session("n2")
+    scene.group_status["n2", "web"] = GroupStatus(
+        group="web", server="n2", epoch=5, phase=Phase.STOPPING, stuck="disk: busy"
+    )
+    assert verdict(scene.decide()).reasons[0] == "n2 cannot stop the group: disk: busy"
 
 
 def test_a_group_costs_one_server_an_hour() -> None:
@@ -272,8 +300,7 @@ def test_what_never_ran_costs_no_server() -> None:
 def test_a_group_that_this_agent_never_ran_costs_no_server_even_without_a_session() -> None:
     """A restarted agent checks a released group again, and may be unable to observe it."""
     for unused in (False, True):
-        scene = stuck(stuck_untried=True, unused=unused).no_session("n2")
-        scene.proof_at -= 100
+        scene = cut_off(stuck(stuck_untried=True, unused=unused).no_session("n2"))
         assert resets(scene), "it is not released, so its list of resources may be lost"
         release = Release(group="web", epoch=5, server="n2", boot_id="any")
         assert bool(resets(scene.put("releases", "web", release))) is not unused
@@ -287,8 +314,7 @@ def test_the_last_servers_that_make_a_majority_stay() -> None:
 
 def test_no_limit_binds_a_server_that_may_have_lost_the_group() -> None:
     scene = reset_for_web_before(stuck(stuck_untried=True), ago=600)
-    scene.proof_at -= 100
-    (reset,) = resets(scene)
+    (reset,) = resets(cut_off(scene))
     assert not reset.tell_first
 
 

@@ -353,6 +353,11 @@ def no_limit_of_resets(patch: Patch) -> None:
     patch.setattr(leases, "RESETS_AN_HOUR", 1_000_000)
 
 
+def no_limits_in_an_outage(patch: Patch) -> None:
+    """A store outage resets no server for a failed stop, if only a fence can take the group."""
+    patch.setattr(leases, "_may_outlast_the_session", lambda *_: False)
+
+
 def no_pardon_for_what_never_ran(patch: Patch) -> None:
     """What never ran costs no server when it cannot be stopped."""
     original = leases.why_no_reset
