@@ -1,4 +1,4 @@
-"""Tracks since when each other server has been suspected, or cut off from the majority.
+"""Tracks since when each other server has been suspected, cut off, or unable to hear this one.
 
 `AgentState` passes it each new heartbeat view.
 """
@@ -12,9 +12,11 @@ from reconciler.decide.servers.membership import hears_too_few
 class Doubts:
     """Records since when each other server has been suspected of failure, on the local clock."""
 
-    def __init__(self) -> None:
+    def __init__(self, me: str) -> None:
+        self._me = me
         self.suspected_at: dict[str, float] = {}
         self.deaf_at: dict[str, float] = {}
+        self.unheard_at: dict[str, float] = {}
         self._view: PeersView | None = None
 
     def follow(self, view: PeersView, servers: Collection[str], now: float) -> None:
@@ -32,8 +34,14 @@ class Doubts:
         self.deaf_at = {
             name: self.deaf_at.get(name, now) for name, p in peers if hears_too_few(p, servers)
         }
+        self.unheard_at = {
+            name: self.unheard_at.get(name, now)
+            for name, p in peers
+            if self._me in p.sees_silent and not p.silent
+        }
 
     def begin_anew(self, now: float) -> None:
         """Restart all suspicion timers, because this server stalled and may have missed data."""
         self.suspected_at = dict.fromkeys(self.suspected_at, now)
         self.deaf_at = dict.fromkeys(self.deaf_at, now)
+        self.unheard_at = dict.fromkeys(self.unheard_at, now)

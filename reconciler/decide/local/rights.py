@@ -311,8 +311,15 @@ def _may_outlast_the_session(snapshot: Snapshot, group: str) -> bool:
 
 
 def _is_unheard(snapshot: Snapshot) -> bool:
-    """Return whether too few servers hear this one to contradict a false report that it is off."""
-    hearing = [snapshot.me not in peer.sees_silent for peer in reachable_peers(snapshot).values()]
+    """Return whether too few servers hear this one to contradict a false report that it is off.
+
+    The stall tolerance applies, because a peer's first heartbeat after a gap still names this one.
+    """
+    now, tolerance = snapshot.now, snapshot.specs.timing.stall_tolerance
+    hearing = [
+        snapshot.me not in peer.sees_silent or now - snapshot.unheard_at.get(name, now) < tolerance
+        for name, peer in reachable_peers(snapshot).items()
+    ]
     return not all(hearing) and (1 + sum(hearing)) * 2 <= len(snapshot.specs.servers)
 
 

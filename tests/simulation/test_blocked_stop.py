@@ -1,0 +1,54 @@
+"""A stop that stays blocked during a store outage, while the heartbeats fail in one direction."""
+
+import asyncio
+
+import pytest
+
+from reconciler.decide.records import OperationKind
+from tests.simulation.guards.patience_stories import DEFAULT
+from tests.simulation.guards.stories import happened
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import never, play, until
+from tests.support.simulator.scenarios import all_up, blocked
+from tests.support.simulator.world import NETWORKS
+
+OUTBOUND = [("n1", other, network) for other in ("n2", "n3") for network in NETWORKS]
+INBOUND = [(other, me, network) for me, other, network in OUTBOUND]
+
+
+async def blocked_without_the_store(cluster: SimCluster) -> None:
+    await all_up(cluster)
+    cluster.world.cannot_stop.add("a-0")
+    cluster.operate(OperationKind.STOP, "group/a")
+    await until(cluster, lambda: blocked(cluster), "a is blocked")
+    cluster.world.store_stall_until = cluster.loop.now + 60.0
+    await asyncio.sleep(20.0)
+
+
+def is_reset(cluster: SimCluster) -> bool:
+    return happened(cluster, "machine_reset") > 0
+
+
+async def a_switch_restarts(cluster: SimCluster) -> None:
+    await blocked_without_the_store(cluster)
+    for link in (*INBOUND, *OUTBOUND):
+        cluster.cut(*link)
+    await asyncio.sleep(1.0)
+    for links in (INBOUND, OUTBOUND):
+        for link in links:
+            cluster.heal(*link)
+        await asyncio.sleep(0.3)
+    await never(cluster, lambda: is_reset(cluster), "n1 is reset", 20.0)
+
+
+async def nobody_hears_the_server(cluster: SimCluster) -> None:
+    await blocked_without_the_store(cluster)
+    for link in OUTBOUND:
+        cluster.cut(*link)
+    await until(cluster, lambda: is_reset(cluster), "n1 is reset", 10.0)
+
+
+@pytest.mark.parametrize("story", [a_switch_restarts, nobody_hears_the_server])
+def test_story(story) -> None:
+    outcome = play(1, story, 3, DEFAULT)
+    assert outcome.violation is None, "\n".join(outcome.trace[-60:])
