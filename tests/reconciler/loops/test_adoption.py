@@ -116,7 +116,7 @@ def test_a_damaged_note_is_not_no_note(tmp_path: Any) -> None:
     (tmp_path / "run" / "groups").mkdir(parents=True)
     (tmp_path / "run" / "groups" / "web.json").write_text("{")
     nothing = {"epoch": 0, "resources": {}, "on_store_loss": "stop", "came_up": {}}
-    assert state.started_groups() == {"web": nothing}
+    assert state.started_groups() == {"web": {**nothing, "half_stopped": []}}
 
 
 async def test_an_epoch_that_cannot_be_given_up_durably_is_not_given_up(
