@@ -364,6 +364,14 @@ def test_an_intent_whose_executor_has_rebooted_may_be_replaced() -> None:
     assert first_broken([slot(0, old), slot(2, intent("n3"), old)], kind) is not None
 
 
+@pytest.mark.parametrize(("at", "is_broken"), [(50.5, False), (51.5, True)])
+def test_a_start_may_end_an_explained_wait(at: float, is_broken: bool) -> None:
+    key, why = ("run", "verdicts", "a"), Verdict(group="a", phase=Phase.BLOCKED, reasons=("x",))
+    history = [Stored(0, key, None, why), tick(1), tick(50), Stored(50.1, key, why, None), tick(at)]
+    kind = next(kind for kind in ALL if kind.name == "every_action_explained")
+    assert (first_broken(history, kind) is not None) is is_broken
+
+
 @pytest.mark.parametrize("name", OTHERS)
 def test_other_ways_to_break_a_rule(name: str) -> None:
     rule, history = OTHERS[name]

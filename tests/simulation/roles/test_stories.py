@@ -58,3 +58,8 @@ def test_story(story: Story, variant: Variant, seed: int) -> None:
 def test_every_promise_is_kept_under_chaos(seed: int) -> None:
     """Replay one with `python -m tests.simulation --roles --size 3 --seed N --trace`."""
     assert run_seed(seed, 3, roles=True).violation is None
+
+
+@pytest.mark.long
+def test_a_forced_start_after_a_restore_succeeds_once_its_server_has_booted() -> None:
+    assert run_seed(40054087, 5, roles=True).violation is None

@@ -110,6 +110,9 @@ async def _chaos(cluster: SimCluster, faults: tuple[Fault, ...]) -> None:
 def _look_again(cluster: SimCluster) -> None:
     """A person does, too: a late power command may have come after the calm began; no server could
     run a group when it was asked for, or a backup has forgotten the wish."""
+    if not all(host.powered for host in cluster.world.hosts.values()):
+        # A start is refused until its server has booted.
+        cluster.loop.call_later(PATIENCE_S, _start_what_was_stopped, cluster, context=Context())
     for name in cluster.names:
         cluster.set_power(name, True, "operator")
     _start_what_was_stopped(cluster)

@@ -6,6 +6,8 @@ from tests.support.simulator.invariants.base import Handler, Invariant
 
 # Longer than a session's life, a fence with all its attempts at one level, and a start.
 SILENT_FOR_S = 40.0
+# The start that ends an explained wait gives no reason while it proceeds.
+BETWEEN_REASONS_S = 1.0
 
 
 class EveryActionExplained(Invariant):
@@ -15,6 +17,7 @@ class EveryActionExplained(Invariant):
         self._verdicts: dict[str, Verdict] = {}
         self._slot: FenceIntent | None = None
         self._down_since: dict[str, float] = {}
+        self._told_at: dict[str, float] = {}
         self._owners: dict[str, str | None] = {}
         self._reported: dict[tuple[str | None, str], tuple[str, ...]] = {}
 
@@ -66,6 +69,9 @@ class EveryActionExplained(Invariant):
             verdict = self._verdicts.get(group)
             told = verdict is not None and (verdict.reasons or verdict.phase is Phase.STARTING)
             told = told or self._reported.get((self._owners.get(group), group))
-            if fact.at - since > SILENT_FOR_S and not told:
+            if told:
+                self._told_at[group] = fact.at
+            is_silent = fact.at - self._told_at.get(group, since) > BETWEEN_REASONS_S
+            if fact.at - since > SILENT_FOR_S and is_silent:
                 return f"{group} runs nowhere since {since:.1f} and nobody says why"
         return None
