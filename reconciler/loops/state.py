@@ -30,7 +30,7 @@ from reconciler.decide.snapshot import (
     Stored,
     StoreMember,
 )
-from reconciler.loops.doubts import Doubts
+from reconciler.loops.doubts import Audience, Doubts
 from reconciler.loops.store_cache import StoreCache
 from reconciler.ports.clock import Clock
 from reconciler.ports.events import Events
@@ -101,7 +101,7 @@ class AgentState:
         self._looked_at = clock.now()
         self.stood_still_at = float("-inf")
         self._stalls = 0
-        self._doubts = Doubts(me)
+        self._doubts, self._audience = Doubts(), Audience(me)
         self.read_off_at: dict[str, float] = {}
         self.renewal_due = asyncio.Event()  # renew at once: older proofs may not count
         self.proven = False  # until then `proof_at` is a guess; the daemon may know better
@@ -290,7 +290,10 @@ class AgentState:
         if not is_paused and self.proof_at <= self.stood_still_at:
             self.renewal_due.set()
         self._looked_at = now
-        if self.specs is None or not (tolerance := self.specs.timing.stall_tolerance):
+        if self.specs is None:
+            return
+        self._audience.follow(view, self.specs.servers, now)
+        if not (tolerance := self.specs.timing.stall_tolerance):
             return
         if gap > STANDSTILL_S:
             self._doubts.begin_anew(now)
@@ -378,7 +381,7 @@ class AgentState:
             system_uuid=self.system_uuid,
             suspected_at=self._doubts.suspected_at,
             deaf_at=self._doubts.deaf_at,
-            unheard_at=self._doubts.unheard_at,
+            unheard_at=self._audience.lost_at,
             hardware_watchdog=self.hardware_watchdog,
             virtual_watchdog=self.virtual_watchdog,
             watchdog_turns=self.watchdog_turns,

@@ -9,7 +9,8 @@ from tests.simulation.guards.patience_stories import DEFAULT
 from tests.simulation.guards.stories import happened
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.play import never, play, until
-from tests.support.simulator.scenarios import all_up, blocked
+from tests.support.simulator.scenarios import all_up, blocked, expect
+from tests.support.simulator.variants import Variant
 from tests.support.simulator.world import NETWORKS
 
 OUTBOUND = [("n1", other, network) for other in ("n2", "n3") for network in NETWORKS]
@@ -48,7 +49,43 @@ async def nobody_hears_the_server(cluster: SimCluster) -> None:
     await until(cluster, lambda: is_reset(cluster), "n1 is reset", 10.0)
 
 
-@pytest.mark.parametrize("story", [a_switch_restarts, nobody_hears_the_server])
-def test_story(story) -> None:
-    outcome = play(1, story, 3, DEFAULT)
+async def lose_heartbeats(cluster: SimCluster, links: list, for_s: float) -> None:
+    for link in links:
+        cluster.cut(*link)
+    await asyncio.sleep(for_s)
+    for link in links:
+        cluster.heal(*link)
+
+
+async def a_gap_beside_a_broken_link(cluster: SimCluster) -> None:
+    await blocked_without_the_store(cluster)
+    for network in NETWORKS:
+        cluster.cut("n1", "n2", network)
+    await asyncio.sleep(8.0)
+    await lose_heartbeats(cluster, [("n3", "n1", network) for network in NETWORKS], 0.3)
+    await never(cluster, lambda: is_reset(cluster), "n1 is reset", 8.0)
+
+
+async def gaps_do_not_postpone_the_reset(cluster: SimCluster) -> None:
+    await blocked_without_the_store(cluster)
+    for link in OUTBOUND:
+        cluster.cut(*link)
+    for _ in range(4):
+        await asyncio.sleep(1.5)
+        await lose_heartbeats(cluster, INBOUND, 0.4)
+    expect(is_reset(cluster), "n1 is reset")
+
+
+STORIES = (
+    a_switch_restarts,
+    nobody_hears_the_server,
+    a_gap_beside_a_broken_link,
+    gaps_do_not_postpone_the_reset,
+)
+
+
+@pytest.mark.parametrize("variant", [DEFAULT, Variant()], ids=["default", "no tolerance"])
+@pytest.mark.parametrize("story", STORIES)
+def test_story(story, variant) -> None:
+    outcome = play(1, story, 3, variant)
     assert outcome.violation is None, "\n".join(outcome.trace[-60:])

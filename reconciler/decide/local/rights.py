@@ -313,14 +313,12 @@ def _may_outlast_the_session(snapshot: Snapshot, group: str) -> bool:
 def _is_unheard(snapshot: Snapshot) -> bool:
     """Return whether too few servers hear this one to contradict a false report that it is off.
 
-    The stall tolerance applies, because a peer's first heartbeat after a gap still names this one.
+    That must last as long as for `is_isolated`, because a peer's first heartbeat after a short gap
+    still reports this server as silent.
     """
-    now, tolerance = snapshot.now, snapshot.specs.timing.stall_tolerance
-    hearing = [
-        snapshot.me not in peer.sees_silent or now - snapshot.unheard_at.get(name, now) < tolerance
-        for name, peer in reachable_peers(snapshot).items()
-    ]
-    return not all(hearing) and (1 + sum(hearing)) * 2 <= len(snapshot.specs.servers)
+    since, peers = snapshot.unheard_at, reachable_peers(snapshot).values()
+    lasts = since is not None and snapshot.now - since > snapshot.specs.timing.dead_man / 2
+    return lasts and any(snapshot.me in peer.sees_silent for peer in peers)
 
 
 def _left_by_another_boot(snapshot: Snapshot, group: str) -> bool:

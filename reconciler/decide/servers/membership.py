@@ -348,6 +348,12 @@ def is_deaf(snapshot: Snapshot, server: str) -> bool:
     return peer is not None and hears_too_few(peer, snapshot.specs.servers)
 
 
+def is_heard_by_too_few(me: str, peers: Collection[PeerView], servers: Collection[str]) -> bool:
+    """Return whether one of these peers does not hear `me`, and the rest are no majority."""
+    hearing = sum(me not in peer.sees_silent for peer in peers)
+    return hearing < len(peers) and (1 + hearing) * 2 <= len(servers)
+
+
 def hears_too_few(peer: PeerView, servers: Collection[str]) -> bool:
     if not peer.sees_silent:
         return False

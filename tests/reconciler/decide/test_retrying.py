@@ -250,14 +250,17 @@ def test_a_plain_stop_that_fails_costs_no_server_unless_it_is_cut_off() -> None:
     assert resets(cut_off(scene))
 
 
-@pytest.mark.parametrize(("deaf", "is_reset"), [(["n1"], False), (["n1", "n3"], True)])
-def test_a_server_that_no_majority_hears_is_cut_off_too(deaf, is_reset) -> None:
+@pytest.mark.parametrize(
+    ("for_s", "peer_is_gone", "is_reset"), [(1, False, False), (60, False, True), (60, True, False)]
+)
+def test_a_server_that_no_majority_hears_is_cut_off_too(for_s, peer_is_gone, is_reset) -> None:
     scene = stuck().own("n2", epoch=5, releasing=True, wanted=Wanted.OFFLINE)
     scene.proof_at -= 100
     snapshot = scene.snapshot()
     peers = dict(snapshot.peers.peers)
-    peers |= {name: replace(peers[name], sees_silent=frozenset({"n2"})) for name in deaf}
-    effects = decide_locally(replace(snapshot, peers=replace(snapshot.peers, peers=peers))).effects
+    peers["n1"] = replace(peers["n1"], sees_silent=frozenset({"n2"}), silent=peer_is_gone)
+    view = replace(snapshot.peers, peers=peers)
+    effects = decide_locally(replace(snapshot, peers=view, unheard_at=snapshot.now - for_s)).effects
     assert any(isinstance(effect, ResetSelf) for effect in effects) is is_reset
 
 
