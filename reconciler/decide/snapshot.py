@@ -386,8 +386,8 @@ class Snapshot:
     happened. `departing` means that this server is taking a final action on itself.
 
     `suspected_at` and `deaf_at` tell since when this server has missed a peer's heartbeats, and
-    since when a peer has reported that it hears no majority. `unheard_at` is since when no majority
-    has heard this server. `read_off_at` is when a server's own fence device last read *off*.
+    since when a peer has reported that it hears no majority. `majority_heard_at` is when a majority
+    last heard this server. `read_off_at` is when a server's own fence device last read *off*.
     """
 
     now: float
@@ -462,7 +462,7 @@ class Snapshot:
     system_uuid: str = ""
     suspected_at: Mapping[str, float] = field(default_factory=dict)
     deaf_at: Mapping[str, float] = field(default_factory=dict)
-    unheard_at: float | None = None
+    majority_heard_at: float | None = None
     read_off_at: Mapping[str, float] = field(default_factory=dict)
     hardware_watchdog: bool | None = None  # it runs on while this machine is stalled
     virtual_watchdog: bool | None = None  # a hypervisor can pause it with this machine

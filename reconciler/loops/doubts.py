@@ -1,4 +1,4 @@
-"""Tracks since when each other server has been suspected or cut off, and this one unheard.
+"""Tracks since when other servers have been suspected or cut off, and when this one was heard.
 
 `AgentState` passes it each new heartbeat view.
 """
@@ -6,7 +6,7 @@
 from collections.abc import Collection
 
 from reconciler.decide.hearing import PeersView
-from reconciler.decide.servers.membership import hears_too_few, is_heard_by_too_few
+from reconciler.decide.servers.membership import hears_too_few, is_heard_by_majority
 
 
 class Doubts:
@@ -40,21 +40,15 @@ class Doubts:
 
 
 class Audience:
-    """Records since when no majority has heard this server, whatever the stall tolerance."""
+    """Records when a majority last reported that it hears this server."""
 
-    def __init__(self, me: str) -> None:
-        self._me = me
-        self.lost_at: float | None = None
+    def __init__(self, me: str, now: float) -> None:
+        self._me, self.heard_at = me, now  # a new agent first needs a view
         self._view: PeersView | None = None
+        self._is_heard = False
 
     def follow(self, view: PeersView, servers: Collection[str], now: float) -> None:
-        if view is self._view or view.paused or not view.pulse_alive:
-            return
-        self._view = view
-        peers = [peer for peer in view.peers.values() if not (peer.suspect or peer.silent)]
-        if not peers:
-            return  # a gap in their heartbeats tells nothing new
-        if not is_heard_by_too_few(self._me, peers, servers):
-            self.lost_at = None
-        elif self.lost_at is None:
-            self.lost_at = now
+        if view is not self._view:
+            self._view, self._is_heard = view, is_heard_by_majority(view, self._me, servers)
+        if self._is_heard:
+            self.heard_at = now

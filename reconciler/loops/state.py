@@ -101,7 +101,7 @@ class AgentState:
         self._looked_at = clock.now()
         self.stood_still_at = float("-inf")
         self._stalls = 0
-        self._doubts, self._audience = Doubts(), Audience(me)
+        self._doubts, self._audience = Doubts(), Audience(me, clock.now())
         self.read_off_at: dict[str, float] = {}
         self.renewal_due = asyncio.Event()  # renew at once: older proofs may not count
         self.proven = False  # until then `proof_at` is a guess; the daemon may know better
@@ -381,7 +381,7 @@ class AgentState:
             system_uuid=self.system_uuid,
             suspected_at=self._doubts.suspected_at,
             deaf_at=self._doubts.deaf_at,
-            unheard_at=self._audience.lost_at,
+            majority_heard_at=self._audience.heard_at,
             hardware_watchdog=self.hardware_watchdog,
             virtual_watchdog=self.virtual_watchdog,
             watchdog_turns=self.watchdog_turns,

@@ -46,7 +46,6 @@ from reconciler.decide.servers.membership import (
     named_in_slot,
     own_groups,
     proven_off,
-    reachable_peers,
     session_proven,
     unreadable,
 )
@@ -316,9 +315,9 @@ def _is_unheard(snapshot: Snapshot) -> bool:
     That must last as long as for `is_isolated`, because a peer's first heartbeat after a short gap
     still reports this server as silent.
     """
-    since, peers = snapshot.unheard_at, reachable_peers(snapshot).values()
-    lasts = since is not None and snapshot.now - since > snapshot.specs.timing.dead_man / 2
-    return lasts and any(snapshot.me in peer.sees_silent for peer in peers)
+    heard_at, limit_s = snapshot.majority_heard_at, snapshot.specs.timing.dead_man / 2
+    is_stale = heard_at is not None and snapshot.now - heard_at > limit_s
+    return is_stale and not snapshot.pair_standing.keeps
 
 
 def _left_by_another_boot(snapshot: Snapshot, group: str) -> bool:

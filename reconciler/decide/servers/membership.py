@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Collection
 from enum import StrEnum
 
-from reconciler.decide.hearing import PeerView
+from reconciler.decide.hearing import PeersView, PeerView
 from reconciler.decide.keys import Keys
 from reconciler.decide.memo import memoized
 from reconciler.decide.records import (
@@ -348,10 +348,13 @@ def is_deaf(snapshot: Snapshot, server: str) -> bool:
     return peer is not None and hears_too_few(peer, snapshot.specs.servers)
 
 
-def is_heard_by_too_few(me: str, peers: Collection[PeerView], servers: Collection[str]) -> bool:
-    """Return whether one of these peers does not hear `me`, and the rest are no majority."""
-    hearing = sum(me not in peer.sees_silent for peer in peers)
-    return hearing < len(peers) and (1 + hearing) * 2 <= len(servers)
+def is_heard_by_majority(view: PeersView, me: str, servers: Collection[str]) -> bool:
+    """Return whether current heartbeats show that a majority, including `me`, hears `me`."""
+    if view.paused or not view.pulse_alive:
+        return False
+    peers = view.peers.values()
+    hearing = sum(not (peer.suspect or peer.silent or me in peer.sees_silent) for peer in peers)
+    return (1 + hearing) * 2 > len(servers)
 
 
 def hears_too_few(peer: PeerView, servers: Collection[str]) -> bool:

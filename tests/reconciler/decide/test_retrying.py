@@ -18,6 +18,7 @@ from reconciler.decide.records import (
     Verdict,
     Wanted,
 )
+from reconciler.decide.servers.membership import is_heard_by_majority
 from tests.support.decide.build import WALL, Scene, granted, verdict
 
 
@@ -250,18 +251,20 @@ def test_a_plain_stop_that_fails_costs_no_server_unless_it_is_cut_off() -> None:
     assert resets(cut_off(scene))
 
 
-@pytest.mark.parametrize(
-    ("for_s", "peer_is_gone", "is_reset"), [(1, False, False), (60, False, True), (60, True, False)]
-)
-def test_a_server_that_no_majority_hears_is_cut_off_too(for_s, peer_is_gone, is_reset) -> None:
+@pytest.mark.parametrize(("for_s", "is_reset"), [(1, False), (60, True)])
+def test_a_server_that_no_majority_hears_is_cut_off_too(for_s, is_reset) -> None:
     scene = stuck().own("n2", epoch=5, releasing=True, wanted=Wanted.OFFLINE)
     scene.proof_at -= 100
     snapshot = scene.snapshot()
-    peers = dict(snapshot.peers.peers)
-    peers["n1"] = replace(peers["n1"], sees_silent=frozenset({"n2"}), silent=peer_is_gone)
-    view = replace(snapshot.peers, peers=peers)
-    effects = decide_locally(replace(snapshot, peers=view, unheard_at=snapshot.now - for_s)).effects
+    effects = decide_locally(replace(snapshot, majority_heard_at=snapshot.now - for_s)).effects
     assert any(isinstance(effect, ResetSelf) for effect in effects) is is_reset
+
+
+@pytest.mark.parametrize("state", [{"paused": True}, {"pulse_alive": False}])
+def test_a_stalled_or_dead_heartbeat_daemon_shows_no_majority(state) -> None:
+    snapshot = stuck().snapshot()
+    assert is_heard_by_majority(snapshot.peers, "n2", snapshot.specs.servers)
+    assert not is_heard_by_majority(replace(snapshot.peers, **state), "n2", snapshot.specs.servers)
 
 
 def test_a_failed_stop_is_still_reported_when_its_server_has_lost_the_store() -> None:
