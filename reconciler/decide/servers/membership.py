@@ -352,7 +352,8 @@ def is_heard_by_majority(view: PeersView, me: str, servers: Collection[str]) -> 
     """Return whether current heartbeats show that a majority, including `me`, hears `me`."""
     if view.paused or not view.pulse_alive:
         return False
-    peers = view.peers.values()
+    # A new daemon suspects nobody at first.
+    peers = (peer for peer in view.peers.values() if peer.heard_at is not None)
     hearing = sum(not (peer.suspect or peer.silent or me in peer.sees_silent) for peer in peers)
     return (1 + hearing) * 2 > len(servers)
 

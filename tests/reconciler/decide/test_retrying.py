@@ -267,6 +267,13 @@ def test_a_stalled_or_dead_heartbeat_daemon_shows_no_majority(state) -> None:
     assert not is_heard_by_majority(replace(snapshot.peers, **state), "n2", snapshot.specs.servers)
 
 
+def test_a_new_heartbeat_daemon_shows_no_majority() -> None:
+    snapshot = stuck().snapshot()
+    peers = {name: replace(peer, heard_at=None) for name, peer in snapshot.peers.peers.items()}
+    view = replace(snapshot.peers, peers=peers)
+    assert not is_heard_by_majority(view, "n2", snapshot.specs.servers)
+
+
 def test_a_failed_stop_is_still_reported_when_its_server_has_lost_the_store() -> None:
     scene = Scene().own("n2", epoch=5, releasing=True).no_session("n2")
     scene.group_status["n2", "web"] = GroupStatus(
