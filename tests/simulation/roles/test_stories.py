@@ -63,3 +63,8 @@ def test_every_promise_is_kept_under_chaos(seed: int) -> None:
 @pytest.mark.long
 def test_a_forced_start_after_a_restore_succeeds_once_its_server_has_booted() -> None:
     assert run_seed(40054087, 5, roles=True).violation is None
+
+
+@pytest.mark.long
+def test_a_server_stops_in_time_after_a_false_report_during_a_short_cut() -> None:
+    assert run_seed(126444146, 5, roles=True).violation is None

@@ -41,6 +41,17 @@ HEARD_S = 2.0
 SetPower = Callable[[str, bool, str], None]
 
 
+def judge_lie(world: World, executor: str, victim: str) -> None:
+    """Note at the end of a fence that a false report could not be caught after all.
+
+    An operator can fence a server that is still heard, and the network can fail just then.
+    """
+    host = world.hosts[victim]
+    can_be_caught = host.memory.pop(f"lie to {executor}", None)
+    if can_be_caught is not None and not can_be_caught():
+        world.emit(Deceived(world.loop.now, host.name, host.boot_id))
+
+
 class SimDevice:
     """`compares_guid`: as the product's device types do before they command anything."""
 
@@ -128,7 +139,10 @@ class SimDevice:
         if before is PowerState.ON:
             self._command(mode)
             mode = await self._off(mode)
-        return PowerOffReport(before, self._reads(mode), guid, 10.0)
+        after, host = self._reads(mode), self._world.hosts[self._named]
+        if mode in LIES and after is PowerState.OFF and host.powered:
+            host.memory[f"lie to {self._me}"] = self._can_be_caught
+        return PowerOffReport(before, after, guid, 10.0)
 
     def _command(self, mode: str) -> None:
         world, victim = self._world, self._server

@@ -3,6 +3,7 @@
 import asyncio
 from typing import TYPE_CHECKING, Any
 
+from tests.support.simulator.devices import judge_lie
 from tests.support.simulator.facts import Told
 from tests.support.simulator.world import World
 
@@ -17,6 +18,8 @@ class SimEvents:
     def emit(self, name: str, /, **fields: Any) -> None:
         self._world.note(f"{self._server} {name}", **fields)
         self._world.emit(Told(self._world.loop.now, self._server, name, tuple(fields.items())))
+        if name == "fence_executed":
+            judge_lie(self._world, self._server, fields["server"])
 
 
 class SimMachine:
