@@ -26,7 +26,7 @@ from tests.support.simulator.facts import Deceived, PairShot, PowerCommand
 from tests.support.simulator.pair.machines import IN_PAIR_LOOP
 from tests.support.simulator.quorum import SimPill
 from tests.support.simulator.virtual_time import SimClock
-from tests.support.simulator.world import World, board
+from tests.support.simulator.world import NETWORKS, World, board
 
 MODES = ("ok", "dead", "slow", "says-on", "says-off", "lies", "swapped")
 LIES = ("says-off", "lies")
@@ -41,15 +41,22 @@ HEARD_S = 2.0
 SetPower = Callable[[str, bool, str], None]
 
 
-def judge_lie(world: World, executor: str, victim: str) -> None:
-    """Note at the end of a fence that a false report could not be caught after all.
+def _is_cut(world: World, victim: str, executor: str) -> bool:
+    return not any(world.link_up(victim, executor, network) for network in NETWORKS)
 
-    An operator can fence a server that is still heard, and the network can fail just then.
+
+def judge_lie(world: World, executor: str, victim: str) -> None:
+    """Note at a confirmed fence that nothing could have contradicted its false report.
+
+    An operator can fence a server that is not yet silent, and the network can fail just then.
     """
-    host = world.hosts[victim]
-    can_be_caught = host.memory.pop(f"lie to {executor}", None)
-    if can_be_caught is not None and not can_be_caught():
-        world.emit(Deceived(world.loop.now, host.name, host.boot_id))
+    host, now = world.hosts[victim], world.loop.now
+    lied_at = host.memory.pop(f"lie to {executor}", None)
+    if lied_at is None or not _is_cut(world, victim, executor):
+        return
+    is_silent = world.ears.missed(victim, executor) >= MISSES
+    if is_silent and world.ears.silent_s(victim, executor) >= now - lied_at:
+        world.emit(Deceived(now, host.name, host.boot_id))
 
 
 class SimDevice:
@@ -140,8 +147,9 @@ class SimDevice:
             self._command(mode)
             mode = await self._off(mode)
         after, host = self._reads(mode), self._world.hosts[self._named]
-        if mode in LIES and after is PowerState.OFF and host.powered:
-            host.memory[f"lie to {self._me}"] = self._can_be_caught
+        is_lie = mode in LIES and after is PowerState.OFF and host.powered
+        is_hidden = is_lie and _is_cut(self._world, self._named, self._me)
+        host.memory[f"lie to {self._me}"] = self._world.loop.now if is_hidden else None
         return PowerOffReport(before, after, guid, 10.0)
 
     def _command(self, mode: str) -> None:

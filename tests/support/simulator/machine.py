@@ -18,7 +18,7 @@ class SimEvents:
     def emit(self, name: str, /, **fields: Any) -> None:
         self._world.note(f"{self._server} {name}", **fields)
         self._world.emit(Told(self._world.loop.now, self._server, name, tuple(fields.items())))
-        if name == "fence_executed":
+        if name == "fence_executed" and fields["outcome"] == "confirmed-off":
             judge_lie(self._world, self._server, fields["server"])
 
 
