@@ -267,6 +267,15 @@ def test_a_stalled_or_dead_heartbeat_daemon_shows_no_majority(state) -> None:
     assert not is_heard_by_majority(replace(snapshot.peers, **state), "n2", snapshot.specs.servers)
 
 
+def test_an_armed_server_of_a_pair_counts_as_heard() -> None:
+    scene = stuck().own("n2", epoch=5, releasing=True, wanted=Wanted.OFFLINE)
+    scene.proof_at -= 100
+    snapshot = scene.snapshot()
+    armed = replace(snapshot.pair_standing, keeps=True)
+    snapshot = replace(snapshot, majority_heard_at=snapshot.now - 60, pair_standing=armed)
+    assert not any(isinstance(effect, ResetSelf) for effect in decide_locally(snapshot).effects)
+
+
 def test_a_new_heartbeat_daemon_shows_no_majority() -> None:
     snapshot = stuck().snapshot()
     peers = {name: replace(peer, heard_at=None) for name, peer in snapshot.peers.peers.items()}
