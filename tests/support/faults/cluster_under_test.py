@@ -298,7 +298,9 @@ class ClusterUnderTest:
         """The same life of the witness goes on for so long."""
         life, called = self.last_run(name), time.monotonic()
         self.eventually(
-            lambda: self.history(name)[-1].t >= called + seconds, f"it beats for {seconds} s"
+            lambda: self.history(name)[-1].t >= called + seconds,
+            f"it beats for {seconds} s",
+            seconds + WAIT_S,
         )
         now = self.last_run(name)
         assert (now.server, now.pid, now.began) == (life.server, life.pid, life.began), self.story()

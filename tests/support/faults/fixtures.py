@@ -17,10 +17,10 @@ KEEP = os.environ.get("FAULT_LOGS")
 
 @contextlib.contextmanager
 def lab_of(
-    kind: type[Kind], request: pytest.FixtureRequest, factory: pytest.TempPathFactory
+    kind: type[Kind], request: pytest.FixtureRequest, factory: pytest.TempPathFactory, *options: str
 ) -> Iterator[Kind]:
     """Three servers and the group `web` with a witness, as long as the module's tests run."""
-    made = kind.start(factory.mktemp("faults") / "d")
+    made = kind.start(factory.mktemp("faults") / "d", 3, *options)
     try:
         made.apply_group()
         yield made
