@@ -123,6 +123,21 @@ def test_the_links_flap(up_s: float) -> None:
     holds(story)
 
 
+@pytest.mark.parametrize("owner", ["n1", "n2"])
+def test_the_cluster_daemons_are_killed_on_the_owner(owner: str) -> None:
+    """Its addresses stay up, so the peer must not add them."""
+
+    async def story(cluster: SimCluster) -> None:
+        await both_armed(cluster)
+        cluster.crash_agent(owner)
+        cluster.kill_pulse(owner, 2.0)
+        await nobody_is_fenced(cluster, 30.0)
+        await protected(cluster)
+        expect_no_harm(cluster)
+
+    holds(story)
+
+
 def test_the_server_with_old_data_returns_alone() -> None:
     """tests/clusterctl/cli/test_pair_without_quorum.py checks what `status` says meanwhile."""
 
