@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from reconciler import __version__
 from tests.system.packaging.installed_servers import InstalledServers, download, eventually, missing
 from tests.system.packaging.installed_setup import servers as servers
 from tests.system.packaging.page_walk import Walk, first_group, install, main_pid, make_cluster
@@ -34,6 +35,14 @@ def files(package: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     directory = tmp_path_factory.mktemp("unpacked")
     output("dpkg-deb", "--extract", package, directory)
     return directory
+
+
+def test_the_package_has_the_version_of_the_source(package: Path, files: Path) -> None:
+    version = output("dpkg-deb", "--field", package, "Version").strip()
+    assert version == __version__.replace(".dev", "~dev")
+    assert {one.stem for one in files.rglob("clusterctl-*.dist-info")} == {
+        f"clusterctl-{__version__}"
+    }
 
 
 def test_all_that_is_bundled_has_its_licence(files: Path) -> None:
