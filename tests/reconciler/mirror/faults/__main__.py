@@ -80,7 +80,8 @@ def summary(runs: list[Run]) -> list[str]:
             name = "async" if mode else "sync"
             rows.append((kind, name, *(str(n) for n in (len(some), *numbers, broken))))
     heads = ("FAULT", "MODE", "RUNS", "PROMOTED", "REFUSED", "ACKNOWLEDGED", "FOUND", "VIOLATIONS")
-    return table(heads, rows)
+    failed = sum(bool(run["violations"]) for run in runs)
+    return [*table(heads, rows), f"{len(runs)} runs, {failed} with violations"]
 
 
 def _last(run: Run, event: str) -> int:
