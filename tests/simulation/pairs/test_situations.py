@@ -125,13 +125,14 @@ def test_the_links_flap(up_s: float) -> None:
 
 @pytest.mark.parametrize("owner", ["n1", "n2"])
 def test_the_cluster_daemons_are_killed_on_the_owner(owner: str) -> None:
-    """Its addresses stay up, so the peer must not add them."""
+    """Its resources keep running, so the peer must not start them."""
 
     async def story(cluster: SimCluster) -> None:
         await both_armed(cluster)
         cluster.crash_agent(owner)
         cluster.kill_pulse(owner, 2.0)
         await nobody_is_fenced(cluster, 30.0)
+        expect(not count(cluster, " still "), "no resource was frozen")
         await protected(cluster)
         expect_no_harm(cluster)
 

@@ -15,7 +15,7 @@ from tests.system.everyday.everyday_cluster import PATIENCE_S, EverydayCluster
 
 pytestmark = marks.long
 
-TOLERANCE_S = 14.0  # far above the stall, so that a slow machine does not decide
+TOLERANCE_S = 14.0  # half of deadMan is then 10 s, far more than the stall on a slow machine
 PAST_DEAD_MAN_S = DEAD_MAN_S + TOLERANCE_S + 8.0
 STALL_S = 2.0
 BUSY = {
