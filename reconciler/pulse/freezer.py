@@ -81,7 +81,8 @@ def _signal_family(holder: int, *, frozen: bool) -> None:
 def _signal(pids: list[int], *, frozen: bool) -> bool:
     """Suspend the processes if `frozen`, else resume them. Return whether any had to be changed."""
     wanted = [pid for pid in pids if (stat_fields(pid)[:1] == ["T"]) is not frozen]
-    for pid in wanted:
+    # A process in disk I/O or vfork has not stopped yet. Only SIGCONT discards its pending SIGSTOP.
+    for pid in wanted if frozen else pids:
         with suppress(ProcessLookupError):
             os.kill(pid, signal.SIGSTOP if frozen else signal.SIGCONT)
     return bool(wanted)

@@ -3,6 +3,7 @@
 import os
 import signal
 import subprocess
+import sys
 import time
 from collections.abc import Iterator
 from contextlib import suppress
@@ -16,6 +17,12 @@ from reconciler.pulse.freezer import freeze, is_frozen, thaw
 from reconciler.runner import cgroup
 
 DEADLINE_S = 10.0
+# The parent stays in vfork, where SIGSTOP cannot take effect, until the FIFO gets a writer.
+SPAWNS = """
+import os, sys
+opening = (os.POSIX_SPAWN_OPEN, 0, sys.argv[1], os.O_RDONLY, 0)
+os.posix_spawn("/bin/true", ["true"], {}, file_actions=[opening])
+"""
 
 
 def until(condition: object, what: str) -> None:
@@ -53,9 +60,13 @@ def goes_on(beats: Path) -> None:
     until(lambda: beats.stat().st_size > before, "it goes on")
 
 
-def states(head: int) -> set[str]:
-    """Return the states of all processes below this one."""
-    return {stat_fields(pid)[0] for pid in descendants(head)}
+def all_stopped(head: int) -> bool:
+    """Return whether no process below this one runs. In vfork, a parent waits in state D."""
+    found = {pid: fields for pid in descendants(head) if (fields := stat_fields(pid))}
+    parents = {int(fields[1]) for fields in found.values()}
+    return bool(found) and all(
+        fields[0] == "T" or (fields[0] == "D" and pid in parents) for pid, fields in found.items()
+    )
 
 
 def test_a_cgroup_stands_still_and_goes_on(folder: Path, counting: tuple[object, Path]) -> None:
@@ -90,11 +101,33 @@ def test_without_a_cgroup_all_below_the_holder_is_stopped_but_not_the_holder(
     assert isinstance(head, subprocess.Popen)
     entry = {"kind": "pid", "pid": head.pid, "start_time": start_of(head.pid)}
     assert freeze(entry) == ""
-    until(lambda: states(head.pid) == {"T"}, "it stands still")
+    until(lambda: all_stopped(head.pid), "it stands still")
     assert stat_fields(head.pid)[0] != "T"
     assert freeze(entry) == "", "again and again"
     assert thaw(entry) == ""
     goes_on(beats)
+
+
+@pytest.mark.parametrize("kind", ["holder", "workload", "cgroup without a freezer"])
+def test_a_thaw_cancels_a_stop_that_is_still_pending(kind: str, tmp_path: Path) -> None:
+    fifo, has_holder = tmp_path / "fifo", kind == "holder"
+    os.mkfifo(fifo)
+    holder = ["/bin/sh", "-c", '"$@" & wait $!', "sh"] if has_holder else []
+    argv = [*holder, sys.executable, "-S", "-c", SPAWNS, str(fifo)]
+    with subprocess.Popen(argv, start_new_session=True) as head:
+        try:
+            until(lambda: len(list(descendants(head.pid))) == 1 + has_holder, "it is in vfork")
+            entry = {"kind": "pid", "pid": head.pid, "start_time": start_of(head.pid)}
+            entry["holder"] = has_holder
+            if kind == "cgroup without a freezer":
+                (tmp_path / "cgroup.procs").write_text(f"{head.pid}\n")
+                entry = {"kind": "cgroup", "path": f"{tmp_path}/cgroup.kill"}
+            assert (freeze(entry), thaw(entry)) == ("", "")
+            with fifo.open("r+b", buffering=0):
+                assert head.wait(DEADLINE_S) == 0
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(head.pid, signal.SIGKILL)
 
 
 def test_a_reused_pid_is_left_alone(counting: tuple[object, Path]) -> None:
