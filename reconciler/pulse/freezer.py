@@ -49,9 +49,13 @@ def _try(entry: Mapping[str, Any], *, frozen: bool) -> str:
         elif entry["kind"] == "cgroup":
             _set_cgroup(entry["path"].removesuffix("/cgroup.kill"), frozen=frozen)
         elif start_of(entry["pid"]) == entry["start_time"]:
+            # A workload stops first and resumes last, so that it does not fork or exit in between.
+            workload = [] if entry.get("holder", True) else [entry["pid"]]
+            if frozen:
+                _signal(workload, frozen=True)
             _signal_family(entry["pid"], frozen=frozen)
-            if not entry.get("holder", True):  # the process is the workload itself
-                _signal([entry["pid"]], frozen=frozen)
+            if not frozen:
+                _signal(workload, frozen=False)
     except (OSError, ValueError) as error:
         return str(error)
     return ""

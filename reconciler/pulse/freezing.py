@@ -3,9 +3,9 @@
 The module `contact` decides when to freeze, and `freezer` does it. The frozen groups are saved in a
 file, so that a restarted heartbeat daemon neither forgets one nor thaws it unsafely.
 
-A group is frozen, thawed and killed as a whole. This affects its kill list entries that have
-`"freeze": true`, or all of its entries after a long pause of the machine. The agent is told before
-a freeze and after a thaw, so that it does not mistake either for a failure.
+A group is frozen, thawed and killed as a whole. Its kill list entries with `"freeze": true` come
+first, and the others in the next round; after a long pause of the machine, all are frozen at once.
+The agent is told before a freeze and after a thaw, so that it mistakes neither for a failure.
 """
 
 import json

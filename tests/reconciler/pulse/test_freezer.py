@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from reconciler.pulse import freezer
 from reconciler.pulse.emergency import end_all
 from reconciler.pulse.family import descendants, start_of, stat_fields
 from reconciler.pulse.freezer import freeze, is_frozen, thaw
@@ -128,6 +129,39 @@ def test_a_thaw_cancels_a_stop_that_is_still_pending(kind: str, tmp_path: Path) 
         finally:
             with suppress(ProcessLookupError):
                 os.killpg(head.pid, signal.SIGKILL)
+
+
+def test_a_process_that_is_listed_beside_its_cgroup_is_thawed(folder: Path) -> None:
+    """SIGSTOP can remain pending while the cgroup is frozen."""
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as cat:
+        try:
+            (folder / "cgroup.procs").write_text(str(cat.pid))
+            whole = {"kind": "cgroup", "path": f"{folder}/cgroup.kill"}
+            own = {"kind": "pid", "pid": cat.pid, "start_time": start_of(cat.pid), "holder": False}
+            assert freeze(whole) == ""
+            until(lambda: "frozen 1" in (folder / "cgroup.events").read_text(), "it is frozen")
+            assert (freeze(own), thaw(own), thaw(whole)) == ("", "", "")
+            cat.communicate(timeout=DEADLINE_S)
+            assert cat.returncode == 0
+        finally:
+            cat.kill()
+
+
+def test_a_workload_is_stopped_whenever_its_children_are_listed(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Otherwise it could fork a child that keeps running, or exit and hide the stopped ones."""
+    steps = []
+    monkeypatch.setattr(freezer, "descendants", lambda _: steps.append("list") or ())
+    monkeypatch.setattr(freezer.os, "kill", lambda _, number: steps.append(number))
+    entry = {
+        "kind": "pid",
+        "pid": os.getpid(),
+        "start_time": start_of(os.getpid()),
+        "holder": False,
+    }
+    assert (freeze(entry), thaw(entry)) == ("", "")
+    assert steps == [signal.SIGSTOP, "list", "list", signal.SIGCONT]
 
 
 def test_a_reused_pid_is_left_alone(counting: tuple[object, Path]) -> None:
