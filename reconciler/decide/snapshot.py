@@ -253,6 +253,8 @@ class StoreMember:
     is_leader: bool = False
     is_at_server: bool = False  # it was asked at that server's address, not at a shared one
     foreign_since: float | None = None  # since when another store answers in its place
+    missing_since: float | None = None  # since when it has missed every poll
+    waited_s: float = 0.0  # how long the poll then waited for others; at most its timeout
 
 
 @dataclass(frozen=True, slots=True)

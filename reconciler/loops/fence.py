@@ -30,6 +30,7 @@ from reconciler.decide.fencing.execution import (
     time_to_silence_s,
 )
 from reconciler.decide.fencing.levels import levels_in_force
+from reconciler.decide.fencing.quorum import still_missing
 from reconciler.decide.records import FenceIntent, FenceOutcome, FenceReason
 from reconciler.decide.snapshot import LocalFence, LocalProbe, StoreMember
 from reconciler.loops.right_to_fence import RightToFence
@@ -98,6 +99,7 @@ class FenceLoop:
         self.observer: Observer = lambda _: lambda _: None
         self._prepared: dict[str, float] = {}
         self._members_asked_at = float("-inf")
+        self._members_stored_at = float("-inf")
         self._may_move_leader = True  # newer etcd refuses this to agents: there enrolment does it
 
     def start(self, effects: Sequence[Effect]) -> None:
@@ -393,11 +395,12 @@ class FenceLoop:
         specs = self._state.fence_specs
         timeout_s = specs.timing.challenge_timeout if specs else 0.15
         members = self._state.store_members = await self._members(timeout_s)
+        self._members_stored_at = self._state.clock.now()
         if members and all(member.answered_at is not None for member in members):
             self._members_asked_at = float("-inf")  # a suspicion may ask again at once
 
     async def _members(self, timeout_s: float) -> tuple[StoreMember, ...]:
-        specs = self._state.fence_specs
+        specs, began = self._state.fence_specs, self._state.clock.now()
         members = await self._state.store.members(timeout_s=timeout_s)
         # Some versions of etcd hide the members' names from agents, so find them by their
         # addresses.
@@ -409,6 +412,7 @@ class FenceLoop:
         found: dict[str, StoreMember] = {}
         known = self._state.store_members
         foreign = {m.server: m.foreign_since for m in known if m.foreign_since is not None}
+        missing = still_missing(known, began - self._members_stored_at)
         for member in members:
             server = names.get(member.server, member.server)
             hosts = [urlsplit(url).hostname or "" for url in member.urls or (member.endpoint,)]
@@ -417,7 +421,11 @@ class FenceLoop:
             # A nameless member may appear once for each network, but it has one vote.
             if server not in found or found[server].answered_at is None:
                 since = foreign.get(server, self._state.clock.now()) if member.is_foreign else None
-                found[server] = StoreMember(server, at, member.is_leader, is_at_server, since)
+                lost = missing.get(server, began) if at is None else None
+                waited_s = 0.0 if at is None else min(timeout_s, self._state.clock.now() - at)
+                found[server] = StoreMember(
+                    server, at, member.is_leader, is_at_server, since, lost, waited_s
+                )
         return tuple(found.values())
 
     async def _move_leader(self, server: str) -> None:

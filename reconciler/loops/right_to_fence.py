@@ -45,8 +45,8 @@ class RightToFence:
         """Run `work` while this server may still fence, and return its result.
 
         `work` is cancelled, and `FenceError` is raised, if this server loses that authority. The
-        same happens if the fence is no longer needed and no command has been sent. If one has been
-        sent, `check` only keeps it from being repeated.
+        same happens if the fence is no longer needed or safe, and no command has been sent. If one
+        has been sent, `check` only keeps it from being repeated.
         """
         self._verdict = self._needless()
         device, watch = asyncio.ensure_future(work), asyncio.ensure_future(self._over())

@@ -142,4 +142,5 @@ SEEDS: tuple[tuple[int, str], ...] = (
     (311, "a server had no proof in the store that had just been restored: not a fault"),
     (703, "a stop of before the calm was stored after its last start: not a fault"),
     (125664067, "a lagging watch made an executor seem rebooted, and a second fence began"),
+    (80055750, "two servers failed before a lagging executor saw its fence, which cost the quorum"),
 )

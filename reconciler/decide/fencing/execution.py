@@ -13,6 +13,7 @@ from reconciler.decide.fencing.drills import drilled, is_returning, why_in_use
 from reconciler.decide.fencing.identities import known
 from reconciler.decide.fencing.lost_session import is_back
 from reconciler.decide.fencing.one_way import is_well
+from reconciler.decide.fencing.quorum import quorum_lost, quorum_unproven
 from reconciler.decide.hearing import PeersView
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import (
@@ -63,7 +64,7 @@ def execution(snapshot: Snapshot, keys: Keys) -> tuple[tuple[Write, ...], tuple[
     if intent.counts_from is None or named_in_slot(snapshot, snapshot.me):
         return (), ()
     valid_until = intent.counts_from + intent.valid_for_s
-    if snapshot.now >= valid_until:
+    if snapshot.now >= valid_until or _awaits_quorum(snapshot, intent):
         return (), ()
     addresses = victim_addresses(snapshot, intent.victim)
     whose = known(snapshot, intent.victim, intent.covers)
@@ -89,6 +90,24 @@ def claims(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
     return (Write(keys.fence_slot, claimed, slot.mod_revision),)
 
 
+def watches_quorum(snapshot: Snapshot) -> bool:
+    """Return whether this server executes a fence that depends on other servers' etcd members.
+
+    In a pair, the remaining votes are the executor's own.
+    """
+    return _own_intent(snapshot) is not None and not is_pair(snapshot)
+
+
+def _awaits_quorum(snapshot: Snapshot, intent: FenceIntent) -> bool:
+    """Return whether the attempt must wait for a poll: members may have failed since the request.
+
+    An attempt that must be cancelled does not wait. Only the fence loop can cancel a claimed one,
+    because only it knows whether a command was sent.
+    """
+    is_unproven = watches_quorum(snapshot) and bool(quorum_unproven(snapshot, intent.victim))
+    return is_unproven and not needless(snapshot, intent)
+
+
 def _own_intent(snapshot: Snapshot) -> Stored[FenceIntent] | None:
     """Return the pending fence request that is assigned to this agent's store session, or None."""
     slot, own = snapshot.fence_slot, snapshot.own_session
@@ -101,14 +120,19 @@ def _own_intent(snapshot: Snapshot) -> Stored[FenceIntent] | None:
 
 
 def _called_off(snapshot: Snapshot, slot: Stored[FenceIntent]) -> str:
-    """Explain why a fence that has not started is no longer needed; "" if it is still needed."""
+    """Explain why a fence that has not started must be cancelled; "" if it may go on."""
     if slot.record.counts_from is not None or snapshot.now >= slot_end(slot):
         return ""
     return needless(snapshot, slot.record)
 
 
 def needless(snapshot: Snapshot, intent: FenceIntent) -> str:
-    """Explain why this fence is no longer needed; "" if it is needed, or if that is unknown."""
+    """Explain why this fence must be cancelled; "" if it may go on, or if that is unknown."""
+    lost = quorum_lost(snapshot, intent.victim) if watches_quorum(snapshot) else ""
+    return f"{NOT_SENT}: {lost}" if lost else _cause_ended(snapshot, intent)
+
+
+def _cause_ended(snapshot: Snapshot, intent: FenceIntent) -> str:
     victim = intent.victim
     if intent.reason == FenceReason.ASKED:
         asked = is_requested(snapshot, victim)
@@ -313,6 +337,8 @@ def ask_member_for_s(
     """
     if intent.attempt > 1:
         return REPEATED_ASK_FACTOR * specs.timing.challenge_timeout
+    if intent.requested_by != intent.executor:
+        return specs.timing.challenge_timeout  # a first poll may have timed out while connecting
     times = {m.server: m.answered_at for m in members if m.answered_at is not None}
     is_fresh = any(now - at < JUST_ASKED_S for at in times.values())
     return 0.0 if is_fresh and intent.victim not in times else specs.timing.challenge_timeout

@@ -1,6 +1,6 @@
 """Plans fencing: asks suspected servers to prove that they are alive, and fences the rest.
 
-Invariants: only one fence runs at a time. No server is fenced if the store would lose its quorum.
+Invariants: only one fence runs at a time. No fence begins if the store would lose its quorum.
 No server is fenced for silence while it answers, sends heartbeats, or is within its tolerated
 silence. A fence that failed or has no result never proves that a server is off.
 """
@@ -24,11 +24,12 @@ from reconciler.decide.fencing.drills import (
     is_returning,
     to_switch_off,
 )
-from reconciler.decide.fencing.execution import abandoned, execution
+from reconciler.decide.fencing.execution import abandoned, execution, watches_quorum
 from reconciler.decide.fencing.identities import known
 from reconciler.decide.fencing.levels import levels_in_force
 from reconciler.decide.fencing.lost_session import deserted_at, deserting
 from reconciler.decide.fencing.one_way import answer_due, cut_off, deaf_challenges, deaf_owners
+from reconciler.decide.fencing.quorum import quorum_unproven
 from reconciler.decide.keys import Keys
 from reconciler.decide.obstacle import Obstacle
 from reconciler.decide.records import (
@@ -71,7 +72,7 @@ from reconciler.decide.servers.spare_vote import (
     spare_replaces,
 )
 from reconciler.decide.servers.store_life import in_doubt
-from reconciler.decide.snapshot import Snapshot, StoreMember
+from reconciler.decide.snapshot import Snapshot
 from specs.instances import is_instance
 from specs.scalars import parse_duration
 
@@ -80,7 +81,6 @@ POWER_OFF_S = 5.0
 SPARE_S = 5.0
 """Extra seconds allowed for a fence, to claim it, probe addresses and store the result."""
 CHALLENGE_LEAD_S = 1.0
-MEMBERS_FRESH_S = 1.0
 MEMBERS_ASK_S = 0.3
 POWER_POLL_S = (0.2, 1.0)
 """The minimum and maximum interval for polling the power state of a silent server."""
@@ -265,7 +265,8 @@ def plan_fencing(snapshot: Snapshot, keys: Keys, role: Role, *, cold: bool) -> F
     """
     results, effects = execution(snapshot, keys)
     if role not in (Role.COORDINATOR, Role.VACANT, Role.DEPUTY):
-        return FencingPlan(results=results, effects=effects)
+        polls, wake = _poll_members(snapshot, [], [])
+        return FencingPlan(results=results, effects=effects + polls, wake_at=tuple(wake))
     suspects = [
         name
         for name in sorted(snapshot.specs.servers)
@@ -281,9 +282,8 @@ def plan_fencing(snapshot: Snapshot, keys: Keys, role: Role, *, cold: bool) -> F
     effects = effects + tuple(_prepare(snapshot, name) for name in near)
     doomed = [*suspects, *requested, *deserters(snapshot), *deaf_owners(snapshot)]
     doomed += drills_asked(snapshot)
-    if doomed and not _members_asked(snapshot, suspects):
-        effects = (*effects, AskMembers())
-    wake = [snapshot.now + MEMBERS_ASK_S] if doomed else []
+    polls, wake = _poll_members(snapshot, doomed, suspects)
+    effects += polls
     wake.extend(deserted_at(snapshot, name) for name in deserting(snapshot))
     wake.extend(answer_due(snapshot, name) for name in deaf_owners(snapshot))
     for name in suspects:
@@ -402,27 +402,18 @@ def obstacle(snapshot: Snapshot, victim: str) -> Obstacle | None:
         return Obstacle(problem, passes=False)
     if spare_can_replace(snapshot, victim):
         return None
-    others = [m for m in snapshot.store_members if m.server != victim]
-    answering = sum(_answers_now(snapshot, member) for member in others)
-    if answering * 2 <= len(snapshot.store_members):
-        text = f"fencing {victim} would lose the store's quorum"
-        return Obstacle(f"{text} (other etcd members responding: {answering})", passes=True)
-    return None
+    text = quorum_unproven(snapshot, victim)
+    return Obstacle(text, passes=True) if text else None
 
 
-def _answers_now(snapshot: Snapshot, member: StoreMember) -> bool:
-    """Return whether the etcd member responded recently, and after its server's last outage.
-
-    An older response does not count. Otherwise a second fence could rely for quorum on the member
-    that the previous fence powered off.
-    """
-    at = member.answered_at
-    if at is None or snapshot.now - at > MEMBERS_FRESH_S:
-        return False
-    fence, peer = snapshot.fences.get(member.server), snapshot.peers.peers.get(member.server)
-    if fence is not None and fence.record.proves_off and fence.seen_at >= at:
-        return False
-    return peer is None or not peer.silent or peer.heard_at is None or at > peer.heard_at
+def _poll_members(
+    snapshot: Snapshot, doomed: list[str], suspects: list[str]
+) -> tuple[tuple[Effect, ...], list[float]]:
+    """Return the effects and wake times that poll the etcd members before and during a fence."""
+    if not doomed and not watches_quorum(snapshot):
+        return (), []
+    polls = () if _members_asked(snapshot, suspects) else (AskMembers(),)
+    return polls, [snapshot.now + MEMBERS_ASK_S]
 
 
 def _members_asked(snapshot: Snapshot, suspects: list[str]) -> bool:

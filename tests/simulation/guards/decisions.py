@@ -179,6 +179,18 @@ def no_quorum_without_victim(patch: Patch) -> None:
         return None if reason is not None and reason.passes else reason
 
     patch.setattr(fencing, "obstacle", obstacle)
+    no_quorum_before_the_attempt(patch)
+    no_quorum_before_the_command(patch)
+
+
+def no_quorum_before_the_attempt(patch: Patch) -> None:
+    """An executor polls the store's members itself before it begins an attempt."""
+    patch.setattr(fence_execution, "quorum_unproven", lambda *_: "")
+
+
+def no_quorum_before_the_command(patch: Patch) -> None:
+    """An attempt is cancelled if the store has come to need the victim's member."""
+    patch.setattr(fence_execution, "quorum_lost", lambda *_: "")
 
 
 def no_single_slot(patch: Patch) -> None:

@@ -3,7 +3,7 @@ place, and not without theirs (`table.py`)."""
 
 import asyncio
 
-from reconciler.decide.records import FenceIntent
+from reconciler.decide.records import FenceIntent, OperationKind
 from tests.simulation.guards.stories import happened, leader, others
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.devices import MINUTES_S
@@ -77,3 +77,34 @@ async def well_again_behind_a_dead_device(cluster: SimCluster) -> None:
     await until(cluster, lambda: slot(cluster) is not None, "a fence is in progress")
     cluster.unfreeze(victim)
     await until(cluster, lambda: slot(cluster) is None, "its fence is called off", within_s=5.0)
+
+
+async def third_server_dies_before_a_late_claim(cluster: SimCluster) -> None:
+    """The executor learns late of an operator's request. By then the store needs the victim."""
+    await all_up(cluster)
+    victim = leader(cluster)
+    executor, _ = others(cluster, victim)
+    cluster.world.lag[executor] = 4.0
+    await _lose_third_server_during_fence(cluster, victim)
+
+
+async def third_server_dies_before_a_slow_command(cluster: SimCluster) -> None:
+    """The device is slow to answer. By the time that it does, the store needs the victim."""
+    await all_up(cluster)
+    victim = leader(cluster)
+    cluster.world.hosts[victim].bmc = "drowsy"
+    await _lose_third_server_during_fence(cluster, victim)
+
+
+async def _lose_third_server_during_fence(cluster: SimCluster, victim: str) -> None:
+    cluster.operate(OperationKind.FENCE, f"server/{victim}")
+    await until(cluster, lambda: slot(cluster) is not None, "a fence is in progress")
+    await asyncio.sleep(1.0)
+    found = slot(cluster)
+    (third,) = others(cluster, victim, found.executor if found else "")
+    cluster.world.lag.clear()
+    cluster.world.hosts[third].bmc = "dead"  # so that nobody powers it on
+    cluster.set_power(third, False)
+    await asyncio.sleep(MINUTES_S + 5.0)
+    expect(not happened(cluster, f"power_command server={victim}"), "the store is kept")
+    expect(happened(cluster, "would lose the store's quorum"), "the reason is reported")
