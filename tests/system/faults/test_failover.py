@@ -1,6 +1,8 @@
 """The main promises on a real lab: a dead owner is fenced before its group runs elsewhere, a lying
 or dead BMC never makes a second owner, and neither agents nor operators disturb a service."""
 
+import time
+
 from tests.support.faults import marks
 from tests.support.faults.cluster_under_test import ADDRESS, ClusterUnderTest
 from tests.support.faults.shell import Answer
@@ -31,6 +33,19 @@ def test_an_owner_that_was_switched_off_by_hand_is_taken_over_from(
     cluster.wait_group(not_on=owner)
     assert cluster.group()["proof"] == "fenced"
     cluster.wait_servers(owner)
+
+
+def test_the_coordinator_delegates_its_own_fence(cluster: ClusterUnderTest) -> None:
+    victim, since = cluster.coordinator(), time.time()
+    boot = cluster.status(f"server/{victim}")["bootId"]
+    cluster.ctl("fence", victim, "--yes-i-mean", victim)
+    assert cluster.lab_server(victim)["state"] == "off"
+    result = cluster.wait_event("fence_confirmed", since, server=victim, attempt=1)
+    # The victim may lose its power before it has logged its own request.
+    requesters = {event["by"] for event in cluster.events("fence_requested", since=since)}
+    assert result["executor"] not in requesters
+    cluster.break_("power", victim, "on")
+    cluster.wait_new_boot(victim, boot)
 
 
 def test_a_lying_bmc_makes_no_second_owner(cluster: ClusterUnderTest) -> None:
