@@ -104,19 +104,18 @@ async def _chaos(cluster: SimCluster, faults: tuple[Fault, ...]) -> None:
     while cluster.unstored:  # noqa: ASYNC110 - wishes of before would undo the last ones
         await asyncio.sleep(LOOK_S)
     _start_what_was_stopped(cluster)
-    has_restore = any(fault.kind == "restore" for fault in faults)
-    cluster.loop.call_later(PATIENCE_S, _look_again, cluster, has_restore, context=Context())
+    cluster.loop.call_later(PATIENCE_S, _look_again, cluster, context=Context())
 
 
-def _look_again(cluster: SimCluster, has_restore: bool) -> None:
+def _look_again(cluster: SimCluster) -> None:
     """A person does, too: a late power command may have come after the calm began; no server could
     run a group when it was asked for, or a backup has forgotten the wish."""
     if not all(host.powered for host in cluster.world.hosts.values()):
         # A start is refused until its server has booted.
         cluster.loop.call_later(PATIENCE_S, _start_what_was_stopped, cluster, context=Context())
     for name in cluster.names:
-        if has_restore and not cluster.world.hosts[name].powered:
-            # If it has missed the restore, it may be fenced while it boots, and is then left off.
+        if not cluster.world.hosts[name].powered and restoring.was_missed_by(cluster, name):
+            # It may be fenced while it boots, and is then left off by design.
             cluster.loop.call_later(
                 PATIENCE_S, cluster.set_power, name, True, "operator", context=Context()
             )

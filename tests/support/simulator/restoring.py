@@ -11,6 +11,7 @@ from tests.support.simulator.facts import Restored
 from tests.support.simulator.store import _model
 
 FIRST = "store-1"
+RESTORED = "-restored"
 
 
 def back_up(cluster: SimCluster) -> dict[str, bytes]:
@@ -28,7 +29,7 @@ def restore(cluster: SimCluster, values: dict[str, bytes], revision: int) -> Non
         task.cancel()
     for number in range(1, cluster.applied + 1):
         cluster.loop.kill(f"apply-{number}")
-    state.restore(values, revision, f"{state.store_id}-restored")
+    state.restore(values, revision, state.store_id + RESTORED)
     records: dict[str, Record] = {}
     for key, value in values.items():
         model = _model(cluster.keys.parse(key))
@@ -57,6 +58,15 @@ def say_restored(cluster: SimCluster) -> None:
 def later(cluster: SimCluster, delay: float) -> None:
     """It is said after so long, once."""
     cluster.loop.call_later(delay, say_restored, cluster, context=Context())
+
+
+def was_missed_by(cluster: SimCluster, server: str) -> bool:
+    """Return whether the server has neither joined a restored store nor been fenced since."""
+    state = cluster.world.state
+    life = state.record(cluster.keys.store_life)
+    if isinstance(life, StoreLife) and life.store_id == state.store_id:
+        return server in life.doubted
+    return state.store_id.endswith(RESTORED)  # not confirmed yet, so every server will be doubted
 
 
 def awaits_choice(cluster: SimCluster) -> bool:
