@@ -8,8 +8,9 @@ from reconciler.decide.actions import AskMembers
 from reconciler.decide.fencing.execution import ask_member_for_s, execution, needless
 from reconciler.decide.fencing.plan import plan_fencing
 from reconciler.decide.fencing.quorum import quorum_lost, quorum_unproven, still_missing
+from reconciler.decide.records.pair import Spare
 from reconciler.decide.servers.membership import Role
-from reconciler.decide.snapshot import StoreMember
+from reconciler.decide.snapshot import Stored, StoreMember
 from tests.support.decide.build import KEYS, NOW, Scene
 
 
@@ -66,6 +67,18 @@ def test_a_response_ages_from_the_end_of_its_poll(waited_s, is_fresh):
 
     assert bool(quorum_unproven(after(polled(age=1.6)), "n3")) is not is_fresh
     assert bool(quorum_lost(after(polled(age=1.6, n1_missing_s=2)), "n3")) is is_fresh
+
+
+@pytest.mark.parametrize("is_pair", [True, False])
+def test_only_the_executor_of_a_pair_needs_no_other_member(is_pair):
+    snapshot = executor(*polled(n1_missing_s=5))
+    spare = Spare(member="7" if is_pair else "", store_id=snapshot.store_id, servers=("n2", "n3"))
+    snapshot = replace(snapshot, spare=Stored(spare, 1, NOW))
+    assert (needless(snapshot, snapshot.fence_slot.record) == "") is is_pair
+
+    unpolled = replace(snapshot, store_members=())
+    _, effects = execution(unpolled, KEYS)
+    assert bool(effects) is is_pair
 
 
 def test_misses_do_not_add_up_across_a_gap_in_the_polls():

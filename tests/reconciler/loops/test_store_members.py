@@ -3,7 +3,10 @@
 from types import SimpleNamespace
 from typing import Any
 
+import pytest
+
 from reconciler.decide.actions import AskMembers, MoveStoreLeader
+from reconciler.decide.snapshot import StoreMember
 from reconciler.loops.fence import FenceLoop
 from reconciler.ports.store import Denied, MemberHealth
 from tests.support.decide.build import Scene
@@ -79,3 +82,33 @@ async def test_members_that_all_answered_may_be_asked_again_at_once() -> None:
     for _ in range(2):
         assert fences._name(AskMembers()) is not None
         await fences._perform(AskMembers())
+
+
+async def poll(fences: Any, began: float, ended: float) -> dict[str, StoreMember]:
+    """Run a poll that n1 answers at once, and that waits in vain for n2."""
+    state = fences._state
+
+    async def members(*, timeout_s: float) -> list[MemberHealth]:
+        state.clock.now = lambda: ended
+        seen = (("n1", True), ("n2", False))
+        return [MemberHealth(n, f"https://{n}:2379", up, False, began) for n, up in seen]
+
+    state.store.members, state.clock.now = members, lambda: began
+    await fences._ask_members()
+    return {member.server: member for member in state.store_members}
+
+
+@pytest.mark.parametrize(("timeouts", "counted"), [(0, 0), (0.5, 0.5), (1, 1), (100, 1)])
+async def test_a_poll_extends_a_response_by_its_wait_but_not_by_a_stall(timeouts, counted) -> None:
+    fences: Any = loop(Recorder())
+    timeout_s = fences._state.fence_specs.timing.challenge_timeout
+    found = await poll(fences, 10.0, 10.0 + timeouts * timeout_s)
+    assert found["n1"].waited_s == pytest.approx(counted * timeout_s)
+
+
+@pytest.mark.parametrize(("gap_s", "since"), [(0.3, 10.0), (60.0, 72.0)])
+async def test_a_member_is_missing_since_the_first_of_consecutive_polls(gap_s, since) -> None:
+    fences = loop(Recorder())
+    await poll(fences, 10.0, 12.0)
+    found = await poll(fences, 12.0 + gap_s, 14.0 + gap_s)
+    assert (found["n1"].missing_since, found["n2"].missing_since) == (None, since)

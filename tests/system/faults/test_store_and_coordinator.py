@@ -61,6 +61,30 @@ def test_without_the_store_everything_runs_on(cluster: ClusterUnderTest) -> None
     assert cluster.events("fence_requested", "dead_man_fired", since=began) == []
 
 
+def test_a_delayed_fence_is_cancelled_once_the_store_needs_its_victim(
+    cluster: ClusterUnderTest,
+) -> None:
+    coordinator = cluster.coordinator()
+    victim = next(name for name in SERVERS if name not in (coordinator, cluster.owner()))
+    boot, began = cluster.status(f"server/{victim}")["bootId"], now_wall()
+    cluster.break_("bmc", victim, "dead")
+    cluster.ctl("fence", victim, "--yes-i-mean", victim, "--no-wait")
+    executor = cluster.wait_event("fence_requested", began, server=victim)["executor"]
+    (third,) = set(SERVERS) - {victim, executor}
+    cluster.break_("pause", f"{third}/etcd")
+    try:
+        attempt = cluster.wait_event("fence_executed", began, server=victim)
+        assert "would lose the store's quorum" in attempt["detail"]
+        cluster.break_("bmc", victim, "ok")
+        cluster.beats_for(5.0)
+        assert cluster.lab_server(victim)["state"] == "running"
+    finally:
+        cluster.break_("resume", f"{third}/etcd")
+    cluster.wait_event("fence_confirmed", began, server=victim)
+    cluster.break_("power", victim, "on")
+    cluster.wait_new_boot(victim, boot)
+
+
 def test_a_wrong_bmc_password_blocks_until_it_is_right(cluster: ClusterUnderTest) -> None:
     owner = cluster.owner()
     cluster.break_("bmc", owner, "wrong-password")
