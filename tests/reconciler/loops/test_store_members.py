@@ -85,7 +85,7 @@ async def test_members_that_all_answered_may_be_asked_again_at_once() -> None:
 
 
 async def poll(fences: Any, began: float, ended: float) -> dict[str, StoreMember]:
-    """Run a poll that n1 answers at once, and that waits in vain for n2."""
+    """Run a poll that n1 answers at once, and that times out for n2."""
     state = fences._state
 
     async def members(*, timeout_s: float) -> list[MemberHealth]:
@@ -99,7 +99,7 @@ async def poll(fences: Any, began: float, ended: float) -> dict[str, StoreMember
 
 
 @pytest.mark.parametrize(("timeouts", "counted"), [(0, 0), (0.5, 0.5), (1, 1), (100, 1)])
-async def test_a_poll_extends_a_response_by_its_wait_but_not_by_a_stall(timeouts, counted) -> None:
+async def test_a_poll_extends_a_response_by_at_most_its_timeout(timeouts, counted) -> None:
     fences: Any = loop(Recorder())
     timeout_s = fences._state.fence_specs.timing.challenge_timeout
     found = await poll(fences, 10.0, 10.0 + timeouts * timeout_s)

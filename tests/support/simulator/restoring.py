@@ -61,7 +61,7 @@ def later(cluster: SimCluster, delay: float) -> None:
 
 
 def was_missed_by(cluster: SimCluster, server: str) -> bool:
-    """Return whether the server has neither joined a restored store nor been fenced since."""
+    """Return whether the store was restored, and the server has not joined it or been fenced."""
     state = cluster.world.state
     life = state.record(cluster.keys.store_life)
     if isinstance(life, StoreLife) and life.store_id == state.store_id:

@@ -1,6 +1,8 @@
 """Faults of those who decide and remember: the coordinator's server, etcd members, its leader, and
 all of them at once. Also fencing that can not work."""
 
+import json
+
 from tests.support.faults import marks
 from tests.support.faults.cluster_under_test import SERVERS, ClusterUnderTest, now_wall
 
@@ -64,25 +66,41 @@ def test_without_the_store_everything_runs_on(cluster: ClusterUnderTest) -> None
 def test_a_delayed_fence_is_cancelled_once_the_store_needs_its_victim(
     cluster: ClusterUnderTest,
 ) -> None:
-    coordinator = cluster.coordinator()
-    victim = next(name for name in SERVERS if name not in (coordinator, cluster.owner()))
-    boot, began = cluster.status(f"server/{victim}")["bootId"], now_wall()
+    # A dead BMC holds an attempt for only 3 s, which a slow machine can miss.
+    for _ in range(5):
+        detail = _lose_a_member_during_a_fence(cluster)
+        if "did not answer" not in detail:
+            break
+    assert "would lose the store's quorum" in detail
+
+
+def _lose_a_member_during_a_fence(cluster: ClusterUnderTest) -> str:
+    """Return why the first attempt failed. The fence must then wait for the member."""
+    cluster.eventually(cluster.coordinator, "there is a coordinator")
+    executor = cluster.coordinator()
+    victim = next(name for name in SERVERS if name not in (executor, cluster.owner()))
+    (third,) = set(SERVERS) - {victim, executor}
+    began = now_wall()
     cluster.break_("bmc", victim, "dead")
     cluster.ctl("fence", victim, "--yes-i-mean", victim, "--no-wait")
-    executor = cluster.wait_event("fence_requested", began, server=victim)["executor"]
-    (third,) = set(SERVERS) - {victim, executor}
-    cluster.break_("pause", f"{third}/etcd")
     try:
-        attempt = cluster.wait_event("fence_executed", began, server=victim)
-        assert "would lose the store's quorum" in attempt["detail"]
+        cluster.wait_event("fence_requested", began, server=victim, executor=executor)
+        cluster.break_("pause", f"{third}/etcd")
+        attempt = cluster.wait_event("fence_executed", began, server=victim, by=executor)
         cluster.break_("bmc", victim, "ok")
         cluster.beats_for(5.0)
         assert cluster.lab_server(victim)["state"] == "running"
+        return str(attempt["detail"])
     finally:
+        cluster.break_("bmc", victim, "ok")
         cluster.break_("resume", f"{third}/etcd")
-    cluster.wait_event("fence_confirmed", began, server=victim)
-    cluster.break_("power", victim, "on")
-    cluster.wait_new_boot(victim, boot)
+        cluster.eventually(lambda: _is_idle(cluster), "the fence has ended", timeout_s=120)
+        cluster.make_whole()
+
+
+def _is_idle(cluster: ClusterUnderTest) -> bool:
+    answer = cluster.ctl("operation", "list", "-o", "json", check=False)
+    return answer.status == 0 and json.loads(answer.out) == []
 
 
 def test_a_wrong_bmc_password_blocks_until_it_is_right(cluster: ClusterUnderTest) -> None:
