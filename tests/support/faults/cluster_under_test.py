@@ -282,6 +282,7 @@ class ClusterUnderTest:
         return self._reader.read()
 
     def last_run(self, name: str = "web") -> Run:
+        """A group is online before its witness has written, so call `beats_on` after a start."""
         return runs(self.history(name))[-1]
 
     def beats_on(self, server: str, name: str = "web", timeout_s: float = WAIT_S) -> float:

@@ -103,6 +103,7 @@ class UpgradedCluster(ClusterUnderTest):
 
     def restart_agent(self, server: str) -> None:
         """What runs must run on, and the server be as before."""
+        self.beats_on(self.owner())
         life, owner, began = self.last_run(), self.owner(), time.time()
         boot = self.status(f"server/{server}")["bootId"]
         self.break_("kill", f"{server}/agent")

@@ -20,5 +20,6 @@ def module_cluster(
 def cluster(module_cluster: ClusterUnderTest) -> Iterator[ClusterUnderTest]:
     """Everything whole before the test; after it, nothing ever ran twice."""
     module_cluster.make_whole()
+    module_cluster.beats_on(module_cluster.owner())
     yield module_cluster
     module_cluster.assert_safe()

@@ -35,6 +35,7 @@ spec:
 def alone(module_cluster: ClusterUnderTest) -> Iterator[ClusterUnderTest]:
     """Not `cluster`: that one allows no moment in which two owners run."""
     module_cluster.make_whole()
+    module_cluster.beats_on(module_cluster.owner())
     yield module_cluster
     module_cluster.break_("heal")
     for server in module_cluster.servers:
@@ -48,6 +49,7 @@ def test_behind_a_bmc_that_lies_two_owners_do_not_serve_together(alone: ClusterU
     began = now_wall()
     alone.break_("cut", owner, "--network", "all")
     alone.wait_group(not_on=owner)
+    alone.beats_on(alone.owner())
     alone.beats_for(1.0)
     old, new = runs(alone.history())[-2:]
     assert (old.server, new.server != owner) == (owner, True), alone.story()

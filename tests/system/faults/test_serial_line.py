@@ -30,6 +30,7 @@ def joined(cluster: ClusterUnderTest) -> ClusterUnderTest:
     if cluster.owner() != "n1":
         cluster.ctl("move", "group/web", "--to", "n1")
         cluster.wait_group(on="n1")
+        cluster.beats_on("n1")
     return cluster
 
 

@@ -33,6 +33,7 @@ def patient(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterUnderTe
         path.write_text(MIRROR)
         made.ctl("apply", str(path))
         made.wait_group(on="n1")
+        made.beats_on("n1")
         made.wait_group(on="n1", name="db")
         made.wait_event("mirror_record_changed", 0.0, servers=["n1", "n2"])
         yield made

@@ -13,6 +13,7 @@ def test_a_crash_of_the_coordinators_server_disturbs_no_other(cluster: ClusterUn
     coordinator = cluster.coordinator()
     if cluster.owner() == coordinator:
         cluster.ctl("move", "group/web")
+        cluster.beats_on(cluster.owner())
     life = cluster.last_run()
     boot = cluster.status(f"server/{coordinator}")["bootId"]
     cluster.break_("crash", coordinator)
