@@ -68,15 +68,11 @@ def test_a_delayed_fence_is_cancelled_once_the_store_needs_its_victim(
     cluster: ClusterUnderTest,
 ) -> None:
     # A dead BMC holds an attempt for only 3 s, which a slow machine can miss.
-    for _ in range(5):
-        detail = _lose_a_member_during_a_fence(cluster)
-        if "did not answer" not in detail:
-            break
-    assert "would lose the store's quorum" in detail
+    assert any(_lose_a_member_during_a_fence(cluster) for _ in range(5)), cluster.story()
 
 
-def _lose_a_member_during_a_fence(cluster: ClusterUnderTest) -> str:
-    """Return why the first attempt failed. The fence must then wait for the member."""
+def _lose_a_member_during_a_fence(cluster: ClusterUnderTest) -> bool:
+    """Check that the fence waits for the member. Return False if the BMC timed out first."""
     cluster.eventually(cluster.coordinator, "there is a coordinator")
     executor = cluster.coordinator()
     victim = next(name for name in SERVERS if name not in (executor, cluster.owner()))
@@ -88,15 +84,19 @@ def _lose_a_member_during_a_fence(cluster: ClusterUnderTest) -> str:
         cluster.wait_event("fence_requested", began, server=victim, executor=executor)
         cluster.break_("pause", f"{third}/etcd")
         attempt = cluster.wait_event("fence_executed", began, server=victim, by=executor)
+        if "did not answer" in attempt["detail"]:
+            return False
+        assert "would lose the store's quorum" in attempt["detail"]
         cluster.break_("bmc", victim, "ok")
         cluster.beats_for(5.0)
         assert cluster.lab_server(victim)["state"] == "running"
-        return str(attempt["detail"])
     finally:
-        cluster.break_("bmc", victim, "ok")
         cluster.break_("resume", f"{third}/etcd")
+        cluster.break_("bmc", victim, "ok")
         cluster.eventually(lambda: _is_idle(cluster), "the fence has ended", timeout_s=120)
         cluster.make_whole()
+    cluster.wait_event("fence_confirmed", began, server=victim)
+    return True
 
 
 def _is_idle(cluster: ClusterUnderTest) -> bool:
