@@ -8,7 +8,9 @@ from concurrent.futures import ProcessPoolExecutor
 
 import pytest
 
-from tests.support.simulator.chaos import run_seed
+from tests.support.simulator.chaos import CHAOS_S, run_seed
+from tests.support.simulator.faults import Fault
+from tests.support.simulator.variants import Variant
 
 WORKERS = 2
 
@@ -27,6 +29,16 @@ def broken(seeds: range) -> dict[int, str]:
 @pytest.mark.parametrize("seed", range(4))
 def test_every_promise_is_kept_under_chaos(seed: int) -> None:
     assert run_seed(seed).violation is None
+
+
+@pytest.mark.parametrize(("before_calm_s", "cut"), [(6.0, ["n1", "n2"]), (4.0, ["n1"])])
+def test_no_power_cut_begins_in_the_calm(before_calm_s: float, cut: list[str]) -> None:
+    """A late cut would leave a pair without its store for longer than a group may wait."""
+    fault = Fault(CHAOS_S - before_calm_s, "power_two", ("n1", "n2", 5.0, 39.0))
+    outcome = run_seed(1, 2, (fault,), Variant(tolerance_s=4.0))
+    cuts = [line for line in outcome.trace if line.endswith("on=False by=cord")]
+    assert [line.split("server=")[1].split()[0] for line in cuts] == cut
+    assert outcome.violation is None
 
 
 @pytest.mark.long
