@@ -8,7 +8,7 @@ from concurrent.futures import ProcessPoolExecutor
 
 import pytest
 
-from tests.support.simulator.chaos import CHAOS_S, run_seed
+from tests.support.simulator.chaos import run_seed
 from tests.support.simulator.faults import Fault
 from tests.support.simulator.variants import Variant
 
@@ -31,14 +31,17 @@ def test_every_promise_is_kept_under_chaos(seed: int) -> None:
     assert run_seed(seed).violation is None
 
 
-@pytest.mark.parametrize(("before_calm_s", "cut"), [(6.0, ["n1", "n2"]), (4.0, ["n1"])])
-def test_no_power_cut_begins_in_the_calm(before_calm_s: float, cut: list[str]) -> None:
-    """A late cut would leave a pair without its store for longer than a group may wait."""
-    fault = Fault(CHAOS_S - before_calm_s, "power_two", ("n1", "n2", 5.0, 39.0))
-    outcome = run_seed(1, 2, (fault,), Variant(tolerance_s=4.0))
-    cuts = [line for line in outcome.trace if line.endswith("on=False by=cord")]
-    assert [line.split("server=")[1].split()[0] for line in cuts] == cut
+def test_the_operator_ends_a_late_power_cut_although_a_wish_waits_for_the_store() -> None:
+    """As in pair seed 88710590, n2 loses power after the calm has begun, and n1 has just booted."""
+    schedule = (
+        Fault(55.0, "power", ("n2", 0.5)),
+        Fault(55.0, "power", ("n1", None)),
+        Fault(55.5, "hold", ("n2", 20.0)),
+        Fault(56.5, "power_two", ("n1", "n2", 5.0, 39.0)),
+    )
+    outcome = run_seed(1, 2, schedule, Variant())
     assert outcome.violation is None
+    assert any(line.endswith("power server=n2 on=True by=operator") for line in outcome.trace)
 
 
 @pytest.mark.long

@@ -1,4 +1,4 @@
-"""The simulated operator powers a server on a second time only if it has missed a restore."""
+"""`was_missed_by`, which decides whether the simulated operator repeats a power-on."""
 
 from tests.support.simulator import restoring
 from tests.support.simulator.cluster import SimCluster

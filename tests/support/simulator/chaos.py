@@ -101,10 +101,20 @@ async def _chaos(cluster: SimCluster, faults: tuple[Fault, ...]) -> None:
     await asyncio.sleep(max(0.0, CHAOS_S - cluster.loop.now))
     end_all(cluster)
     await asyncio.sleep(SETTLE_S)
-    while cluster.unstored:  # noqa: ASYNC110 - wishes of before would undo the last ones
-        await asyncio.sleep(LOOK_S)
+    await _until_wishes_are_stored(cluster)
     _start_what_was_stopped(cluster)
     cluster.loop.call_later(PATIENCE_S, _look_again, cluster, context=Context())
+
+
+async def _until_wishes_are_stored(cluster: SimCluster) -> None:
+    """Wait, because earlier wishes would undo the last ones."""
+    look_at = cluster.loop.now + PATIENCE_S
+    while cluster.unstored:
+        if cluster.loop.now >= look_at:  # a late power cut may have cost the quorum
+            look_at += PATIENCE_S
+            for name in cluster.names:
+                cluster.set_power(name, True, "operator")
+        await asyncio.sleep(LOOK_S)
 
 
 def _look_again(cluster: SimCluster) -> None:

@@ -204,12 +204,8 @@ def _power(cluster: SimCluster, name: str, back: float | None) -> None:
 
 
 def _power_two(cluster: SimCluster, a: str, b: str, gap: float, back: float) -> None:
-    def second() -> None:
-        if not cluster.world.calm:  # the invariants of the calm assume that no new fault begins
-            _power(cluster, b, back)
-
     _power(cluster, a, back)
-    _later(cluster, gap, second)
+    _later(cluster, gap, _power, cluster, b, back)
 
 
 def _hang_agent(cluster: SimCluster, name: str, length: float) -> None:
