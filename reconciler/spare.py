@@ -126,6 +126,18 @@ def failed_starts(paths: SparePaths) -> int:
     return int(text) if text.isdecimal() else 0
 
 
+def planned_peer(paths: SparePaths, server: str, endpoints: Iterable[str]) -> str | None:
+    """Return the pair's other server according to the plan, which survives a reboot."""
+    try:
+        listed = json.loads(read_text(paths.own("plan.json")))["initial-cluster"].split(",")
+        members = [(name, urlsplit(url).hostname) for name, url in (m.split("=") for m in listed)]
+    except (ValueError, LookupError, TypeError, AttributeError):
+        return None
+    if not {urlsplit(url).hostname for url in endpoints} <= {host for _, host in members}:
+        return None  # the folder is left over: the cluster has grown since
+    return next((name for name, _ in members if name not in (NAME, server)), None)
+
+
 def _plan(paths: SparePaths) -> dict[str, str] | None:
     """Return the agent's plan if the spare must run now."""
     try:

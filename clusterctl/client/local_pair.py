@@ -1,12 +1,10 @@
 """Reads what this server knows about its pair, for commands that find the store without quorum."""
 
-import json
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
-from urllib.parse import urlsplit
 
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
@@ -120,7 +118,8 @@ def local_pair(cli: CliContext) -> LocalPair | None:
 
 
 def _read(cli: CliContext, config: "AgentConfig") -> LocalPair | None:
-    from reconciler.decide.pair.shot import fork_advice, not_current_advice  # slow to import
+    from reconciler.decide.pair.condition import condition_after_boot  # slow to import
+    from reconciler.spare import SparePaths, planned_peer
 
     files, me = LinuxPairFiles(config.state_directory, config.run_directory), config.server
     report = files.report()
@@ -128,34 +127,14 @@ def _read(cli: CliContext, config: "AgentConfig") -> LocalPair | None:
         advice = Advice(report.text, report.next_command)
         return LocalPair(config.cluster, me, report.peer, report.condition, advice, files, report)
     known = report or files.memory()
-    peer = known.peer if known else _planned_peer(cli, config)
+    paths = SparePaths(cli.layout.configuration, config.state_directory, config.run_directory)
+    peer = known.peer if known else planned_peer(paths, me, config.endpoints)
     if peer is None:
         return None
     condition: str
-    if (fork := files.fork()) is not None:
-        condition, advice = Condition.FORKED, fork_advice(fork.evidence, peer)
-    elif known is not None:
+    if (fork := files.fork()) is None and known is not None:
         text = f"the agent of {me} is not responding, so {me} cannot continue without {peer}"
         condition, advice = NO_AGENT, Advice(text, "systemctl restart clusterctl-agent")
-    elif files.holder() is not None:
-        text = f"{me} has the spare vote, and waits for its store member and the spare to start"
-        look = "systemctl status clusterctl-etcd clusterctl-spare"
-        condition, advice = Condition.HOLDING, Advice(text, look)
-    else:  # it has not seen the store since it booted
-        condition, advice = Condition.NOT_CURRENT, not_current_advice(me, peer)
+    else:
+        condition, advice = condition_after_boot(me, peer, files.holder(), fork)
     return LocalPair(config.cluster, me, peer, condition, advice, files)
-
-
-def _planned_peer(cli: CliContext, config: "AgentConfig") -> str | None:
-    """Return the other server according to the spare's folder, which survives a reboot."""
-    from reconciler.spare import NAME, SparePaths, read_text
-
-    paths = SparePaths(cli.layout.configuration, config.state_directory, config.run_directory)
-    try:
-        listed = json.loads(read_text(paths.own("plan.json")))["initial-cluster"].split(",")
-        members = [(name, urlsplit(url).hostname) for name, url in (m.split("=") for m in listed)]
-    except (ValueError, LookupError, TypeError, AttributeError):
-        return None
-    if not {urlsplit(url).hostname for url in config.endpoints} <= {host for _, host in members}:
-        return None  # the folder is left over: the cluster has grown since
-    return next((name for name, _ in members if name not in (NAME, config.server)), None)

@@ -8,9 +8,9 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import assert_never
 
-from reconciler.decide.actions import Reason, Write
+from reconciler.decide.actions import Advice, Reason, Write
 from reconciler.decide.pair import history, shot
-from reconciler.decide.pair.condition import condition
+from reconciler.decide.pair.condition import condition, condition_after_boot
 from reconciler.decide.pair.files import Condition, Holder, Orders, Report, Tickets, report_until
 from reconciler.decide.pair.from_store import orders_of, record_writes, records_of, specs_in
 from reconciler.decide.pair.protocol import PairDecision, decide_pair
@@ -45,6 +45,8 @@ STEP_BACKOFF_S = 0.5
 SAVE_BACKOFF_S = 10.0
 SAVE_REVISION_EVERY_S = 5.0
 TICKET_LENGTH = 12
+BOOT_PATIENCE_S = 30.0
+"""Servers that get power together do not finish booting together."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -78,6 +80,7 @@ class PairLoop:
         self._was_unpaired = False
         self._told: object = None
         self._report: Report | None = None
+        self._started_at, self._has_alerted = state.clock.now(), False
         self._writing: asyncio.Task[bool] | None = None
         if self._memory and (orders := self._files.orders()):
             with suppress(ValueError):  # saved by another release; the store will replace them
@@ -95,6 +98,7 @@ class PairLoop:
                 view = self._probes.with_hearing(self._view())
                 decision = decide_pair(view)
                 self._tell(view, decision)
+                self._alert_after_boot(view)
                 self._note_tickets(view)
                 step = decision.step or self._flush_step()
                 if step is not None and await self._try(decision, step):
@@ -229,14 +233,25 @@ class PairLoop:
         told_of = before.condition if before and before.next_command else None
         is_new = report and report.condition is not told_of
         if report and is_new and report.next_command and report.condition is not Condition.FORKED:
-            state.events.emit(
-                "pair_blocked",
-                server=report.peer,
-                reason=report.text,
-                next_command=report.next_command,
-            )
+            self._alert(report.peer, Advice(report.text, report.next_command))
         with suppress(OSError):  # commands then say that the agent does not answer
             self._files.publish(report)
+
+    def _alert_after_boot(self, view: View) -> None:
+        """Report once that this server still waits for the store. It has no `Report` until then."""
+        if self._has_alerted or view.memory is not None or view.records is not None:
+            return
+        # A store that answers, but whose records cannot be read, is another problem.
+        if view.now - max(self._started_at, self._state.cache.fresh_at) < BOOT_PATIENCE_S:
+            return
+        self._has_alerted = True
+        if (peer := self._spare.planned_peer()) is not None:
+            self._alert(peer, condition_after_boot(view.me, peer, view.holder, view.fork)[1])
+
+    def _alert(self, peer: str, advice: Advice) -> None:
+        self._state.events.emit(
+            "pair_blocked", server=peer, reason=advice.text, next_command=advice.next_command
+        )
 
     def _report_of(self, view: View) -> Report | None:
         if (memory := view.memory) is None:

@@ -47,6 +47,10 @@ class SpareMember(Protocol):
     call has a timeout, and none raises.
     """
 
+    def planned_peer(self) -> str | None:
+        """Return the other server without asking the store; None if this one is in no pair."""
+        ...
+
     def is_asleep(self) -> bool:
         """Return whether `sleep` was called in this boot, and `wake` has not been called since."""
         ...

@@ -59,7 +59,7 @@ class EtcdSpare:
         self, config: AgentConfig, paths: spare.SparePaths, process: Process, clock: Clock
     ) -> None:
         self._paths, self._process, self._clock = paths, process, clock
-        self._keys = Keys(config.cluster)
+        self._config, self._keys = config, Keys(config.cluster)
         self._port = urlsplit(config.endpoints[0]).port or 0
         pki = config.pki_directory
         self._agent = TlsFiles(config.ca_file, config.certificate_file, config.key_file)
@@ -70,6 +70,9 @@ class EtcdSpare:
         self._planned = "", float("-inf")
         self._new_term_for = 0
         self._versions_due = "", float("-inf")
+
+    def planned_peer(self) -> str | None:
+        return spare.planned_peer(self._paths, self._config.server, self._config.endpoints)
 
     async def close(self) -> None:
         for endpoint in self._endpoints.values():

@@ -2,7 +2,7 @@
 
 from reconciler.decide.actions import Advice
 from reconciler.decide.pair import history, shot
-from reconciler.decide.pair.files import Condition, Memory, Request, RequestKind
+from reconciler.decide.pair.files import Condition, Fork, Holder, Memory, Request, RequestKind
 from reconciler.decide.pair.view import Member, View
 from reconciler.decide.snapshot import LocalProbe
 
@@ -47,6 +47,18 @@ def condition(view: View, memory: Memory) -> tuple[Condition, Advice]:
     if memory.armed:
         return Condition.ARMED, Advice(f"{me} can take the spare vote if {peer} fails", "")
     return Condition.UNARMED, Advice(f"{me} waits for {peer} to confirm that it is up to date", "")
+
+
+def condition_after_boot(
+    me: str, peer: str, holder: Holder | None, fork: Fork | None
+) -> tuple[Condition, Advice]:
+    """Return the state of a server that has not read the store since it booted."""
+    if fork is not None:
+        return Condition.FORKED, shot.fork_advice(fork.evidence, peer)
+    if holder is not None:
+        text = f"{me} has the spare vote, and waits for its store member and the spare to start"
+        return Condition.HOLDING, Advice(text, "systemctl status clusterctl-etcd clusterctl-spare")
+    return Condition.NOT_CURRENT, shot.not_current_advice(me, peer)
 
 
 def _without_peer(view: View, memory: Memory) -> tuple[Condition, Advice]:

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from reconciler.decide.pair.files import Condition, RequestKind
 from reconciler.decide.records import Cordon, OperationKind, OperationPhase
+from reconciler.loops.pair import BOOT_PATIENCE_S
 from tests.simulation.guards.stories import HEARTBEATS
 from tests.simulation.pairs.setup import (
     PAIR,
@@ -263,11 +264,31 @@ async def one_boots_alone_and_then_both(cluster: SimCluster) -> None:
     for name in cluster.names:
         cluster.set_power(name, False)
     cluster.set_power("n1", True)
-    await waits(cluster, "n1", 30.0)
+    await waits(cluster, "n1", 25.0)
+    expect(not count(cluster, "pair_blocked"), "its peer may still be booting")
+    await waits(cluster, "n1", 60.0)
+    expect(count(cluster, "n1 pair_blocked") == 1, "it asks for help, once")
+    expect(count(cluster, "store recover --lost n2") == 1, "it names the way out")
     expect(not count(cluster, "fence_requested"), "it fences nobody")
     cluster.set_power("n2", True)
     await protected(cluster)
     expect(not count(cluster, "spare_started"), "both members are an ordinary majority")
+    await asyncio.sleep(BOOT_PATIENCE_S)
+    expect(not count(cluster, "n2 pair_blocked"), "a server that finds the store raises no alert")
+
+
+async def holder_boots_without_its_member(cluster: SimCluster) -> None:
+    await both_armed(cluster)
+    cluster.set_power("n2", False)
+    await runs_all(cluster, "n1")
+    pull_plug(cluster, "n2")
+    cluster.set_power("n1", False)
+    kill_member(cluster, "n1", 50.0)
+    cluster.set_power("n1", True)
+    await until(cluster, lambda: count(cluster, "n1 pair_blocked") > 0, "n1 asks for help", 45.0)
+    expect(count(cluster, "systemctl status clusterctl-etcd") == 1, "it names its own units")
+    expect(not count(cluster, "store recover"), "it is not told to give up data")
+    await runs_all(cluster, "n1", within_s=60.0)
 
 
 async def holder_boots_alone(cluster: SimCluster) -> None:
@@ -431,6 +452,7 @@ STORIES: tuple[tuple[Story, Variant], ...] = (
     (planned_reboot, PAIR),
     (operator_fences_a_healthy_server, PAIR),
     (one_boots_alone_and_then_both, PAIR),
+    (holder_boots_without_its_member, PAIR),
     (holder_boots_alone, PAIR),
     (plug_of_the_owner_is_pulled, PAIR),
     (plug_of_the_standby_is_pulled, PAIR),

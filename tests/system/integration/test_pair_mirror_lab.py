@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from reconciler.loops.pair import BOOT_PATIENCE_S
 from tests.support.lab import pair_lab as pair
 from tests.support.lab.lab_under_test import LabUnderTest, clusterctl, eventually, needs_lab
 from tests.support.lab.pair_lab import SERVERS, WAIT_S, Writer
@@ -242,14 +243,21 @@ def test_only_the_holder_serves_after_booting_alone(lab: LabUnderTest) -> None:
     row(lab, "n2", "alone")
     lab.lab("power", "n2", "off")
 
-    fences = pair.count(lab, "fence_requested")
+    fences, logged = pair.count(lab, "fence_requested"), len(pair.events(lab, "n1"))
     lab.lab("power", "n1", "on")
     eventually(
         lambda: "store recover --lost n2" in "".join(lab.run("n1", "clusterctl", "status")[1:]),
         "n1 says why it waits",
         WAIT_S,
     )
-    time.sleep(8)  # longer than the stall tolerance and the fence delay
+
+    def alerts() -> list[str]:
+        since = pair.events(lab, "n1")[logged:]
+        return [one["fields"]["next_command"] for one in since if one["name"] == "pair_blocked"]
+
+    # This takes longer than the stall tolerance and the fence delay.
+    eventually(alerts, "n1 logs why it waits", BOOT_PATIENCE_S + WAIT_S)
+    assert ["store recover --lost n2" in command for command in alerts()] == [True]
     assert (_is_mounted(lab, "n1"), pair.holders(lab)) == (False, ["n2"])
     assert pair.count(lab, "fence_requested") == fences
 

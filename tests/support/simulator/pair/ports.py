@@ -98,6 +98,9 @@ class SimPairFiles(_Port):
 class SimSpare(_Port):
     """`ports.pair.SpareMember`."""
 
+    def planned_peer(self) -> str | None:
+        return self._pair.other(self._server)
+
     def is_asleep(self) -> bool:
         return bool(self._run.get("asleep"))
 
