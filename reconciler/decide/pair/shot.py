@@ -168,9 +168,11 @@ def why_called_off(view: View, began: Memory, level: int | None) -> str:
 
 
 def not_current_advice(me: str, peer: str) -> Advice:
+    """Return the advice for a server that may be stale. Its peer may be running all groups."""
     text = (
-        f"{me} cannot tell whether {peer} has newer data, so it waits; start {peer}, or give "
-        f"up the writes that only {peer} may have"
+        f"{me} cannot tell whether {peer} has newer data, so it waits; start {peer}, or check the "
+        f"network and clusterctl-etcd on both servers. Only if {peer} is powered off and lost for "
+        "good, give up the writes that it may have"
     )
     return Advice(text, _recover(peer))
 

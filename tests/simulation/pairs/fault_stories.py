@@ -94,7 +94,7 @@ async def _wins_a_partition(cluster: SimCluster, winner: str) -> None:
     isolate(cluster, winner)
     await has_the_store(cluster, winner)
     await runs_all(cluster, winner)
-    await nobody_is_fenced(cluster, 30.0)
+    await nobody_is_fenced(cluster, BOOT_PATIENCE_S + 10.0)
     boots = {name: host.boot for name, host in cluster.world.hosts.items()}
     expect(boots == {winner: 1, loser: 2}, f"only {loser} was fenced, once: {boots}")
     rejoin(cluster, winner)
@@ -105,7 +105,9 @@ async def all_links_are_cut(cluster: SimCluster) -> None:
     await _wins_a_partition(cluster, "n1")
     await protected(cluster)
     _expect_undisturbed(cluster, "n1")
-    expect(not count(cluster, "pair_blocked"), "nobody is asked to act")
+    expect(not count(cluster, "n1 pair_blocked"), "the winner needs no help")
+    expect(count(cluster, "n2 pair_blocked") == 1, "the loser says why it waits")
+    expect(count(cluster, "Only if n1 is powered off") == 1, "it warns that n1 may be running")
 
 
 async def more_groups_win(cluster: SimCluster) -> None:
