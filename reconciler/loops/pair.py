@@ -362,6 +362,8 @@ class PairLoop:
     async def _save_memory(self, step: SaveMemory) -> None:
         if self._may_get_file_back:  # a power loss must not bring it back after a vouch
             await self._remove_holder()
+        if step.memory is None:
+            self._spare.forget_peer()
         self._files.save_memory(step.memory)
         before, self._memory = self._memory, step.memory
         if not (before and step.memory and before.member == step.memory.member):

@@ -51,6 +51,10 @@ class SpareMember(Protocol):
         """Return the other server without asking the store; None if this one is in no pair."""
         ...
 
+    def forget_peer(self) -> None:
+        """Note that the pair has ended, so that `planned_peer` returns None."""
+        ...
+
     def is_asleep(self) -> bool:
         """Return whether `sleep` was called in this boot, and `wake` has not been called since."""
         ...

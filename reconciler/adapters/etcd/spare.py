@@ -71,14 +71,18 @@ class EtcdSpare:
         self._new_term_for = 0
         self._versions_due = "", float("-inf")
 
-    def planned_peer(self) -> str | None:
-        return spare.planned_peer(self._paths, self._config.server, self._config.endpoints)
-
     async def close(self) -> None:
         for endpoint in self._endpoints.values():
             await endpoint.close()
 
     # -- the spare ------------------------------------------------------------------------------
+
+    def planned_peer(self) -> str | None:
+        return spare.planned_peer(self._paths, self._config.server, self._config.endpoints)
+
+    def forget_peer(self) -> None:
+        with suppress(OSError):  # a stale plan starts no spare, because there is no holder file
+            self._paths.own("plan.json").unlink()
 
     def is_asleep(self) -> bool:
         return self._process.is_asleep()

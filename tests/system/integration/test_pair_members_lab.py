@@ -128,6 +128,8 @@ def test_servers_come_and_go_and_the_group_never_stops(tmp_path: Path) -> None:
 
         n1(lab, "cluster", "pair", "--off")
         assert members(lab) == ["n1", "n2"]
+        plan = ("test", "-e", "/var/lib/clusterctl/spare/plan.json")
+        eventually(lambda: lab.run("n1", *plan)[0] == 1, "n1 forgets that it was in a pair", 60)
         assert "has passed a drill" in n1(lab, "cluster", "pair")
 
         join(lab, "n3")

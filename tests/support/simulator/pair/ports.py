@@ -101,6 +101,9 @@ class SimSpare(_Port):
     def planned_peer(self) -> str | None:
         return self._pair.other(self._server)
 
+    def forget_peer(self) -> None:
+        """A simulated pair never ends."""
+
     def is_asleep(self) -> bool:
         return bool(self._run.get("asleep"))
 
