@@ -216,8 +216,7 @@ async def member_of_the_holder_dies(cluster: SimCluster) -> None:
     await has_the_store(cluster, "n1")
     kill_member(cluster, "n1", 30.0)
     set_member(cluster, "n2", True)
-    await asyncio.sleep(20.0)
-    expect(count(cluster, "n1 pair_blocked") > 0, "the holder says that an operator must act")
+    await until(cluster, lambda: count(cluster, "n1 pair_blocked") > 0, "n1 asks for help", 20.0)
     await protected(cluster)
     expect(not count(cluster, "power_command"), "nobody was fenced")
 
@@ -275,8 +274,7 @@ async def one_boots_alone_and_then_both(cluster: SimCluster) -> None:
     cluster.set_power("n2", True)
     await protected(cluster)
     expect(not count(cluster, "spare_started"), "both members are an ordinary majority")
-    await asyncio.sleep(BOOT_PATIENCE_S)
-    expect(not count(cluster, "n2 pair_blocked"), "a server that finds the store raises no alert")
+    await never(cluster, lambda: count(cluster, "n2 pair_blocked") > 0, "an alert", BOOT_PATIENCE_S)
 
 
 async def holder_boots_without_its_member(cluster: SimCluster) -> None:
@@ -403,9 +401,9 @@ async def both_are_confirmed_off(cluster: SimCluster) -> None:
     rejoin(cluster, "n1")
     for name in cluster.names:
         await _is(cluster, name, Condition.FORKED)
-    await asyncio.sleep(5.0)
     hosts = cluster.world.hosts.values()
-    await never(cluster, lambda: any(host.active for host in hosts), "a group runs", 20.0)
+    await until(cluster, lambda: not any(host.active for host in hosts), "all groups stop", 5.0)
+    await never(cluster, lambda: any(host.active for host in hosts), "a group runs", 25.0)
 
 
 async def fork_is_found_during_a_stop(cluster: SimCluster) -> None:
