@@ -2,13 +2,15 @@
 
 import asyncio
 
-from reconciler.decide.records import OperationKind, OperationPhase
+from reconciler.decide.records import GroupStatus, OperationKind, OperationPhase, Phase
 from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.roles.first_primary import FOUND, found_mark
+from specs.instances import instance_name
 from tests.simulation.roles.first_primary import PAST_THE_BARRIER_S
 from tests.simulation.roles.steps import (
     ROLES,
     begin,
+    change_group,
     kill,
     lines_since,
     power_on,
@@ -23,7 +25,7 @@ from tests.support.simulator.database import NAME
 from tests.support.simulator.faults import change
 from tests.support.simulator.play import until
 from tests.support.simulator.restoring import FIRST, back_up, restore, say_restored
-from tests.support.simulator.scenarios import ask, expect
+from tests.support.simulator.scenarios import ask, expect, not_coordinator
 
 _ASKS_THE_ADMIN = "which server was the last primary"
 
@@ -62,6 +64,17 @@ async def _nobody_is_promoted(cluster: SimCluster) -> None:
     await stays(cluster, lambda: "P" in roles(cluster), "a primary", PAST_THE_BARRIER_S)
 
 
+async def _until_instance_is_online(cluster: SimCluster, server: str) -> None:
+    """A start is refused until then, although the instance's process runs earlier."""
+    key = cluster.keys.group_status(server, instance_name("a", server))
+
+    def is_online() -> bool:
+        item = cluster.world.state.get(key)
+        return item is not None and GroupStatus.from_bytes(item.value).phase is Phase.ONLINE
+
+    await until(cluster, is_online, f"the instance on {server} is online")
+
+
 async def _only_the_admin_promotes(cluster: SimCluster) -> None:
     await reach(cluster, "RRR", None)
     await _nobody_is_promoted(cluster)
@@ -89,6 +102,7 @@ async def _roll_back_a_deletion(cluster: SimCluster) -> None:
 async def chosen_primary_fails_after_a_restore(cluster: SimCluster) -> None:
     await _restore(cluster, await _back_up_after_a_move(cluster))
     await reach(cluster, "RRR", None)
+    await _until_instance_is_online(cluster, "n3")
     cluster.world.database.hangs.add(("n3", "promote"))
     ended = await ask(cluster, OperationKind.START, "group/a", "n3", accepts_data_loss=True)
     expect(ended.phase is OperationPhase.FAILED, "the group is not online without its primary")
@@ -113,6 +127,7 @@ async def _lose_the_last_owner(cluster: SimCluster) -> None:
 
 
 async def _no_other_replaces_the_chosen(cluster: SimCluster) -> None:
+    await _until_instance_is_online(cluster, "n2")
     cluster.world.database.hangs.add(("n2", "promote"))
     cluster.operate(OperationKind.START, "group/a", "n2", accepts_data_loss=True)
     await until(cluster, lambda: cluster.owner("a") == "n2", "n2 is chosen")
@@ -134,10 +149,15 @@ async def deletion_is_rolled_back_while_the_last_owner_is_dead(cluster: SimClust
 async def only_the_database_is_deleted_after_a_restore(cluster: SimCluster) -> None:
     """The group's new owner reads its grant before the specs."""
     await _restore_while_off(cluster, await _back_up_after_a_move(cluster))
+    # The coordinator grants only after it has read the specs, so another server must be preferred.
+    owner, _ = not_coordinator(cluster)
+    change_group(cluster, "a", servers=sorted(cluster.names, key=lambda name: name != owner))
+    await asyncio.sleep(5.0)
+    cluster.world.slow_watches[owner, cluster.keys.head] = 2.0
     resources = cluster.specs.resources
     change(cluster, resources={name: one for name, one in resources.items() if name != NAME})
     await until(cluster, lambda: bool(lines_since(cluster, 0, "pg is no longer")), "a late read")
-    await reach(cluster, "---", "n1")
+    await reach(cluster, "---", owner)
 
 
 async def database_is_deleted_and_rolled_back_after_a_restore(cluster: SimCluster) -> None:
@@ -185,6 +205,7 @@ async def crashed_former_primary_is_found_after_a_restore(cluster: SimCluster) -
     await _apply_what_the_backup_lacks(cluster, saved)
     await until_told(cluster, "n1 had already failed", within_s=330.0)
     await reach(cluster, "-RR", None)
+    await _until_instance_is_online(cluster, "n3")
     cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
     await reach(cluster, "-RP", "n3")
 
