@@ -6,6 +6,7 @@ import shutil
 import sys
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Self
 
@@ -49,6 +50,15 @@ spec:
 def now_wall() -> float:
     """The clock that events are stamped with."""
     return time.time()
+
+
+def complete_events(file: Path) -> list[dict[str, Any]]:
+    """Return an event log's records, without the lines that a full disk has truncated."""
+    found = []
+    for line in file.read_bytes().splitlines():
+        with suppress(ValueError):
+            found.append(json.loads(line))
+    return found
 
 
 class ClusterUnderTest:
@@ -138,7 +148,7 @@ class ClusterUnderTest:
         for server in self.servers:
             file = self.state_directory(server) / "events.jsonl"
             if file.exists():
-                found += [json.loads(line) for line in file.read_text().split("\n")[:-1]]
+                found += complete_events(file)
         flat = [
             {"event": e["name"], "by": e["server"], "at_wall": e["at_wall"], **e["fields"]}
             for e in found

@@ -18,7 +18,6 @@ from tests.support.lab.lab_under_test import SOURCE
 
 TTL_S = 10.0
 PATIENCE_S = 90.0
-PAIR_REPORT = "/run/clusterctl/pair/report.json"
 ASK = ("--timeout", "2s")
 ETCDCTL_TIMEOUT_S = 20.0
 
@@ -124,9 +123,12 @@ class Bed:
 
     def waits_for_peer(self, server: str) -> bool:
         """Whether this server of a pair tells its operator that it may be stale."""
-        answer = self.cluster.break_("exec", server, "--", "cat", PAIR_REPORT, check=False)
-        report = {} if answer.status else json.loads(json.loads(answer.out)["stdout"])
-        return bool(report.get("condition") == "not-current")
+        status = ("clusterctl", *ASK, "status", "-o", "json")
+        # Without a quorum, `status` fails but still prints the pair.
+        answer = self.cluster.break_("exec", server, "--", *status, check=False)
+        printed = json.loads(answer.out)["stdout"] if answer.out else ""
+        pair = json.loads(printed or "{}").get("pair") or {}
+        return bool(pair.get("condition") == "not-current")
 
     def paused(self, server: str) -> bool:
         return bool(self.cluster.lab_server(server)["state"] == "paused")

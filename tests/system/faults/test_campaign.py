@@ -9,7 +9,8 @@ from xml.etree import ElementTree as ET
 import pytest
 
 from tests.support.faults import checks
-from tests.support.faults.history import MACHINE, Line
+from tests.support.faults.cluster_under_test import complete_events
+from tests.support.faults.history import MACHINE, Line, told
 from tests.support.lab.lab_under_test import missing
 from tests.system.faults import recovery, report, timeline
 from tests.system.faults.__main__ import run
@@ -131,6 +132,30 @@ def test_the_report_says_what_was_broken_and_for_how_long() -> None:
     assert "| 2 | 20 s | bmc-dead (n2) | web 2.00 after healing |" not in page, "no round_begun"
     bad = [*faulty_history(), said(50, "not_whole", round=3, patience_s=90.0, what="web is away")]
     assert "**1 violations**" in report.write(about, bad)
+
+
+def test_events_are_read_past_a_line_that_a_full_disk_has_truncated(tmp_path: Path) -> None:
+    file = tmp_path / "events.jsonl"
+    file.write_bytes(b'{"name":"a"}\n{"name":"\xc3\n{"name":"b"}\n{"name":')
+    assert complete_events(file) == [{"name": "a"}, {"name": "b"}]
+
+
+@pytest.mark.long
+@pytest.mark.faults
+@pytest.mark.integration
+@pytest.mark.skipif(bool(missing()), reason=missing() or "a lab can be made")
+def test_the_operator_starts_the_peer_of_a_server_that_booted_alone(tmp_path, monkeypatch) -> None:
+    alone = all_kinds()["one-boots-alone"]
+
+    def never_healed(bed, rng):
+        return replace(alone.inject(bed, rng), heal=lambda: None)
+
+    kinds = {alone.name: replace(alone, inject=never_healed)}
+    monkeypatch.setattr("tests.system.faults.__main__.all_kinds", lambda: kinds)
+    found = run(tmp_path, 2, itertools.islice(rounds(1, [alone], 2, combined=0.0), 1), 600.0)
+    (fault,), (helped,) = told(found, "fault"), told(found, "pair_started")
+    assert sorted([fault.more["detail"], *helped.more["servers"]]) == ["n1", "n2"]
+    assert [line.event for line in told(found, "whole", "not_whole")] == ["whole"]
 
 
 @pytest.mark.long
