@@ -19,7 +19,11 @@ _LONG = (
     "tests/system/acceptance",
     "tests/benchmarks",
 )
-_SPLIT_BY = {"tests/reconciler": "mirror", "tests/system/integration": "pair"}
+_SPLIT_BY = {
+    "tests/simulation": "chaos",
+    "tests/reconciler": "mirror",
+    "tests/system/integration": "pair",
+}
 """The longest folders, each with the pytest keyword of the tests that get a stage of their own."""
 _MARKS = "-q --instafail -m 'long and not guest'"
 

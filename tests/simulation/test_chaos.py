@@ -13,6 +13,8 @@ from tests.support.simulator.faults import Fault
 from tests.support.simulator.variants import Variant
 
 WORKERS = 2
+BATCH = 100
+"""Seeds per test, so that even a slow machine stays far below the timeout."""
 
 
 def _violation(seed: int) -> tuple[int, str | None]:
@@ -45,6 +47,7 @@ def test_the_operator_ends_a_late_power_cut_although_a_wish_waits_for_the_store(
 
 
 @pytest.mark.long
-@pytest.mark.timeout(7200)
-def test_every_promise_is_kept_under_2000_seeds() -> None:
-    assert broken(range(2000)) == {}
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("first", range(0, 2000, BATCH))
+def test_every_promise_is_kept_under_2000_seeds(first: int) -> None:
+    assert broken(range(first, first + BATCH)) == {}
