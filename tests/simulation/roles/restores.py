@@ -75,6 +75,14 @@ async def _until_instance_is_online(cluster: SimCluster, server: str) -> None:
     await until(cluster, is_online, f"the instance on {server} is online")
 
 
+async def _until_specs_are_read(cluster: SimCluster) -> None:
+    def are_read() -> bool:
+        in_force = (cluster.agents[server].state.specs for server in cluster.names)
+        return all(one is not None and one.revision == cluster.specs.revision for one in in_force)
+
+    await until(cluster, are_read, "every server has read the specs")
+
+
 async def _only_the_admin_promotes(cluster: SimCluster) -> None:
     await reach(cluster, "RRR", None)
     await _nobody_is_promoted(cluster)
@@ -152,7 +160,7 @@ async def only_the_database_is_deleted_after_a_restore(cluster: SimCluster) -> N
     # The coordinator grants only after it has read the specs, so another server must be preferred.
     owner, _ = not_coordinator(cluster)
     change_group(cluster, "a", servers=sorted(cluster.names, key=lambda name: name != owner))
-    await asyncio.sleep(5.0)
+    await _until_specs_are_read(cluster)
     cluster.world.slow_watches[owner, cluster.keys.head] = 2.0
     resources = cluster.specs.resources
     change(cluster, resources={name: one for name, one in resources.items() if name != NAME})
