@@ -75,12 +75,15 @@ async def _until_instance_is_online(cluster: SimCluster, server: str) -> None:
     await until(cluster, is_online, f"the instance on {server} is online")
 
 
-async def _until_specs_are_read(cluster: SimCluster) -> None:
-    def are_read() -> bool:
-        in_force = (cluster.agents[server].state.specs for server in cluster.names)
-        return all(one is not None and one.revision == cluster.specs.revision for one in in_force)
+async def _prefer(cluster: SimCluster, first: str) -> None:
+    """Put a server first in the group's list, and wait until every server has read that."""
+    start = len(cluster.world.trace)
+    change_group(cluster, "a", servers=sorted(cluster.names, key=lambda name: name != first))
 
-    await until(cluster, are_read, "every server has read the specs")
+    def is_read() -> bool:
+        return all(lines_since(cluster, start, f"specs_read server={one}") for one in cluster.names)
+
+    await until(cluster, is_read, "every server has read the specs")
 
 
 async def _only_the_admin_promotes(cluster: SimCluster) -> None:
@@ -159,8 +162,10 @@ async def only_the_database_is_deleted_after_a_restore(cluster: SimCluster) -> N
     await _restore_while_off(cluster, await _back_up_after_a_move(cluster))
     # The coordinator grants only after it has read the specs, so another server must be preferred.
     owner, _ = not_coordinator(cluster)
-    change_group(cluster, "a", servers=sorted(cluster.names, key=lambda name: name != owner))
-    await _until_specs_are_read(cluster)
+    await _prefer(cluster, owner)
+    # An instance's first probe would log the same line as the late read.
+    for server in cluster.names:
+        await _until_instance_is_online(cluster, server)
     cluster.world.slow_watches[owner, cluster.keys.head] = 2.0
     resources = cluster.specs.resources
     change(cluster, resources={name: one for name, one in resources.items() if name != NAME})
