@@ -119,6 +119,7 @@ def test_a_missing_password_file_is_that_servers_failure_with_its_path(
     cluster: ClusterUnderTest,
 ) -> None:
     path = "/etc/clusterctl/secrets/bmc-n1"
+    _repeat_failed_tests(cluster)
     began = now_wall()
     cluster.on("n2", "mv", path, f"{path}.away")
     try:
@@ -126,11 +127,24 @@ def test_a_missing_password_file_is_that_servers_failure_with_its_path(
         event = cluster.wait_event("fence_test_failed", began, by="n2", server="n1")
         assert path in event["detail"]
         cluster.eventually(lambda: _failed_tests(cluster, "n1") == ["n2"], "status shows it")
-        assert cluster.status("server/n2")["fencing"]["ok"]
+        fencing = cluster.status("server/n2")["fencing"]
+        assert fencing["ok"], f"{fencing}\n{cluster.story()}"
     finally:
         cluster.on("n2", "mv", f"{path}.away", path)
         cluster.break_("kill", "n2/agent")
     cluster.eventually(lambda: _failed_tests(cluster, "n1") == [], "it is well again")
+
+
+def _repeat_failed_tests(cluster: ClusterUnderTest) -> None:
+    """A self-test that met an earlier test's broken BMC is repeated only after five minutes."""
+
+    def testers() -> set[str]:
+        return {by for server in SERVERS for by in _failed_tests(cluster, server)}
+
+    for server in testers():
+        cluster.break_("kill", f"{server}/agent")
+    cluster.eventually(lambda: not testers(), "no self-test has failed")
+    cluster.wait_servers()
 
 
 def _failed_tests(cluster: ClusterUnderTest, server: str) -> list[str]:
