@@ -28,6 +28,7 @@ from reconciler.decide.fencing.execution import (
     judge_power_off,
     member_runs_on,
     time_to_silence_s,
+    without_moved,
 )
 from reconciler.decide.fencing.levels import levels_in_force
 from reconciler.decide.fencing.quorum import still_missing
@@ -248,7 +249,7 @@ class FenceLoop:
         probe, member_answers = LocalProbe(), False
         if report.after is PowerState.OFF:
             probe, member_answers = await asyncio.gather(
-                self.probe(effect.probe_addresses), self._member_answers(effect, report)
+                self._probe_victim(effect), self._member_answers(effect, report)
             )
             await self._listen(intent.victim, confirmed_at, effect.valid_until)
         if probe.error:
@@ -308,6 +309,13 @@ class FenceLoop:
             return LocalProbe(await self._prober.probe(addresses))
         except HostError as error:
             return LocalProbe(error=str(error))
+
+    async def _probe_victim(self, effect: ExecuteFence) -> LocalProbe:
+        """Probe the addresses of the fenced server. Its groups may have moved during the fence."""
+        probe = await self.probe(effect.probe_addresses)
+        if not probe.answered or (snapshot := self._state.snapshot()) is None:
+            return probe
+        return LocalProbe(without_moved(snapshot, effect.intent.victim, probe.answered))
 
     async def _member_answers(self, effect: ExecuteFence, report: PowerOffReport) -> bool:
         """Return whether the etcd member on the server being fenced still answers.

@@ -5,7 +5,7 @@ session that it names. Its result never revokes an earlier proof that a server i
 device's report of a power-off is not a proof if any evidence contradicts it.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from reconciler.decide.actions import Effect, ExecuteFence, Reason, Write
 from reconciler.decide.fencing.attempts import is_requested
@@ -21,6 +21,7 @@ from reconciler.decide.records import (
     FenceOutcome,
     FenceReason,
     FenceRecord,
+    Proof,
 )
 from reconciler.decide.servers.cluster_stop import is_cluster_stopped
 from reconciler.decide.servers.membership import (
@@ -164,11 +165,32 @@ def victim_addresses(snapshot: Snapshot, victim: str) -> tuple[str, ...]:
     """Return the IP addresses of the fenced server's groups, which must stop answering."""
     found: list[str] = []
     for name, stored in sorted(snapshot.ownerships.items()):
-        if stored.record.owner != victim:
-            continue
-        for resource in snapshot.specs.resources_of(name).values():
-            found.extend(resource.spec.used_addresses())
+        if stored.record.owner == victim:
+            found.extend(_group_addresses(snapshot, name))
     return tuple(found)
+
+
+def without_moved(snapshot: Snapshot, victim: str, answered: Mapping[str, str]) -> dict[str, str]:
+    """Return the answers of an address probe, except those for groups that have failed over.
+
+    Another proof can move a group while its former owner is being fenced. The new owner's answer
+    says nothing about `victim`. After a takeover without a proof, `victim` itself may be answering.
+    A probe ignores this server's own addresses, so an answer for one of its groups counts too.
+    """
+    moved = {
+        address
+        for name, stored in snapshot.ownerships.items()
+        if stored.record.owner not in (None, victim, snapshot.me)
+        and stored.record.previous_owner == victim
+        and stored.record.proof is not Proof.NONE
+        for address in _group_addresses(snapshot, name)
+    }.difference(victim_addresses(snapshot, victim))
+    return {address: mac for address, mac in answered.items() if address not in moved}
+
+
+def _group_addresses(snapshot: Snapshot, group: str) -> list[str]:
+    resources = snapshot.specs.resources_of(group).values()
+    return [address for resource in resources for address in resource.spec.used_addresses()]
 
 
 def _result(

@@ -4,7 +4,12 @@ from collections.abc import Iterable
 
 from reconciler.decide.actions import Advice, Effect, ProbeAddresses, Reason, Write
 from reconciler.decide.fencing.attempts import is_tried
-from reconciler.decide.fencing.execution import member_runs_on, still_proven, victim_addresses
+from reconciler.decide.fencing.execution import (
+    member_runs_on,
+    still_proven,
+    victim_addresses,
+    without_moved,
+)
 from reconciler.decide.fencing.plan import obstacle
 from reconciler.decide.keys import Keys
 from reconciler.decide.operations.steps import finish, running
@@ -137,8 +142,8 @@ def _why_not_off(snapshot: Snapshot, victim: str, probe: LocalProbe) -> str | No
         return (
             f"{snapshot.me} cannot check whether addresses of {victim} still answer: {probe.error}"
         )
-    if probe.answered:
-        address, mac = sorted(probe.answered.items())[0]
+    if answered := without_moved(snapshot, victim, probe.answered):
+        address, mac = sorted(answered.items())[0]
         return f"{victim} is not off: its address {address} still answers from {mac}"
     if member_runs_on(victim, snapshot.store_members):
         return f"{victim} is not off: its etcd member answered a moment ago"

@@ -6,7 +6,7 @@ import pytest
 
 from reconciler.decide.actions import ProbeAddresses
 from reconciler.decide.operations.fence_requests import JUDGE_WITHIN_S
-from reconciler.decide.records import FenceOutcome, OperationKind, OperationPhase
+from reconciler.decide.records import FenceOutcome, OperationKind, OperationPhase, Proof
 from reconciler.decide.snapshot import LocalFence, LocalProbe
 from tests.support.decide.build import KEYS, Scene, boot, granted, result, verdict, written
 
@@ -102,6 +102,21 @@ def test_a_confirmation_is_refused_while_anything_still_hears_the_server() -> No
     )
     for scene in (heard, by_another, in_session, answers):
         assert written(scene.decide(), KEYS.fence("n3")) is None
+
+
+def test_a_group_that_fails_over_during_the_probe_does_not_refute_a_confirmation() -> None:
+    scene = dead().group("db").own("n2", "db", previous_owner="n3", proof=Proof.EXPIRED)
+    scene.resource("moved", group="db", address="10.0.0.101")
+    scene.local_probes["01"] = LocalProbe({"10.0.0.101": "02:00:00:00:00:02"})
+    assert result(scene.decide()) == (DONE, "n3 is now treated as off")
+
+
+def test_an_address_that_stayed_refutes_a_confirmation_although_another_has_moved() -> None:
+    scene = dead().group("db").own("n2", "db", previous_owner="n3", proof=Proof.EXPIRED)
+    scene.resource("moved", group="db", address="10.0.0.10")
+    scene.local_probes["01"] = LocalProbe({"10.0.0.10": "mac-n2", "10.0.0.100": "mac-n3"})
+    text = "n3 is not off: its address 10.0.0.100 still answers from mac-n3"
+    assert result(scene.decide()) == (FAILED, text)
 
 
 def test_a_confirmation_is_for_the_boot_that_the_person_saw() -> None:

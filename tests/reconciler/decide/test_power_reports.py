@@ -7,9 +7,14 @@ import pytest
 
 from reconciler.decide.actions import AskMembers
 from reconciler.decide.fencing.attempts import is_tried
-from reconciler.decide.fencing.execution import ask_member_for_s, judge_power_off, not_wanted
+from reconciler.decide.fencing.execution import (
+    ask_member_for_s,
+    judge_power_off,
+    not_wanted,
+    without_moved,
+)
 from reconciler.decide.hearing import PathView, PeersView, PeerView
-from reconciler.decide.records import FenceOutcome, FenceReason, FenceRecord, OperationKind
+from reconciler.decide.records import FenceOutcome, FenceReason, FenceRecord, OperationKind, Proof
 from reconciler.decide.snapshot import LocalProbe, Stored, StoreMember
 from tests.support.decide.build import KEYS, Scene, boot
 
@@ -171,3 +176,32 @@ def test_a_request_does_not_fence_the_boot_that_followed_its_poison_pill(
     fences = {"n3": Stored(record, fence_at, 0.0)}
     snapshot = replace(snapshot, fence_slot=Stored(closed, 9, 0.0), fences=fences)
     assert is_tried(snapshot, "n3", since) is tried
+
+
+@pytest.mark.parametrize(
+    ("owner", "previous", "proof", "counts"),
+    [
+        ("n2", "n3", Proof.EXPIRED, False),
+        ("n2", "n3", Proof.RELEASED, False),
+        ("n2", "n3", Proof.NONE, True),
+        ("n2", "n1", Proof.RELEASED, True),
+        ("n1", "n3", Proof.EXPIRED, True),
+        ("n3", "n3", Proof.RELEASED, True),
+        (None, "n3", Proof.RELEASED, True),
+    ],
+)
+def test_an_answer_is_ignored_only_after_a_proven_move_to_a_third_server(
+    owner, previous, proof, counts
+) -> None:
+    scene = Scene().own(owner, previous_owner=previous, proof=proof)
+    scene.resource("ip", address="10.0.0.100")
+    moved, other = {"10.0.0.100": "mac"}, {"10.0.0.101": "mac"}
+    found = without_moved(scene.snapshot(), "n3", moved | other)
+    assert found == (moved | other if counts else other)
+
+
+def test_an_answer_counts_while_the_victim_owns_another_group_with_that_address() -> None:
+    scene = Scene().own("n2", previous_owner="n3", proof=Proof.EXPIRED)
+    scene.resource("ip", address="10.0.0.100")
+    scene.group("db").own("n3", "db").resource("same", group="db", address="10.0.0.100")
+    assert without_moved(scene.snapshot(), "n3", {"10.0.0.100": "mac"}) == {"10.0.0.100": "mac"}

@@ -26,6 +26,7 @@ from tests.support.simulator.specs import make_specs
 from tests.support.simulator.variants import Variant
 
 WATCHED = Variant(stop=("a", "b"), expires=True, watchdog_s=1.0)
+WATCHED_SLOWLY = replace(WATCHED, fence_s=60.0)
 STOPPING = Variant(stop=("a", "b"))
 MAILBOX = Variant(watchdog_s=1.0, disk=True, mailbox_s=2.0)
 DISKS = Variant(disk=True)
@@ -54,6 +55,22 @@ async def gone_and_unreachable(cluster: SimCluster) -> None:
     rejoin(cluster, "n1")
     cluster.world.hosts["n1"].bmc = "ok"
     await until(cluster, cluster.is_converged, "all runs")
+
+
+async def group_fails_over_during_a_slow_fence(cluster: SimCluster) -> None:
+    """The new owner answers for the group's address, which must not contradict the device."""
+    await all_up(cluster)
+    victim, group = not_coordinator(cluster)
+    # The coordinator executes the fence, and would not find an address of its own.
+    await ask(cluster, OperationKind.DRAIN, f"server/{cluster.coordinator()}")
+    cluster.world.hosts[victim].bmc = "drowsy"
+    cluster.set_power(victim, False)
+    await until(cluster, lambda: ownership(cluster, group).proof == "expired", "a failover")
+    expect(not happened(cluster, "fence_executed"), "the fence is still running")
+    await until(cluster, lambda: happened(cluster, "fence_executed"), "the device answers")
+    cluster.world.hosts[victim].bmc = "ok"
+    await until(cluster, lambda: cluster.world.hosts[victim].powered, "it is powered on again")
+    expect(not happened(cluster, "fence_failed"), "the first attempt has succeeded")
 
 
 async def gone_with_a_slow_clock(cluster: SimCluster) -> None:

@@ -233,6 +233,7 @@ STORIES: tuple[tuple[Story, int, Variant], ...] = (
     *((story, 3, self_fencing.PROMISING) for story in self_fencing.STORIES),
     (self_fencing.hears_but_is_not_heard, 5, self_fencing.PROMISING),
     (own.gone_and_unreachable, 3, own.WATCHED),
+    (own.group_fails_over_during_a_slow_fence, 3, own.WATCHED_SLOWLY),
     (own.gone_with_a_slow_clock, 3, own.WATCHED),
     (own.hangs_right_after_a_start, 3, own.WATCHED),
     (own.cannot_be_killed, 3, own.WATCHED),
