@@ -124,6 +124,25 @@ async def run(
     return state, device
 
 
+@pytest.mark.parametrize("is_lie", [False, True])
+async def test_only_an_address_that_has_not_moved_contradicts_the_device(monkeypatch, is_lie):
+    moved, stayed = "10.0.0.100", "10.0.0.101"
+    scene = Scene().silence("n3").slot("n3").own("n2", previous_owner="n3", proof="expired")
+    scene.resource("ip", address=moved).group("db").own("n3", "db")
+    scene.resource("other", group="db", address=stayed)
+    monkeypatch.setattr(AgentState, "snapshot", lambda _: scene.snapshot())
+
+    class Prober:
+        async def probe(self, addresses):
+            return {moved: "mac-n2"} | ({stayed: "mac-n3"} if is_lie else {})
+
+    intent = scene.fence_slot.record
+    state, _ = await run(ExecuteFence(intent, 1, float("inf"), (moved, stayed)), prober=Prober())
+    found = state.local_fences[intent.nonce]
+    assert found.outcome is (FenceOutcome.CONTRADICTED if is_lie else FenceOutcome.CONFIRMED_OFF)
+    assert (f"{stayed} still answers" in found.detail) == is_lie
+
+
 async def test_a_fence_whose_addresses_cannot_be_probed_proves_nothing_and_is_done_once() -> None:
     slot = Scene().slot("n3").fence_slot
     assert slot is not None

@@ -66,6 +66,9 @@ async def group_fails_over_during_a_slow_fence(cluster: SimCluster) -> None:
     cluster.world.hosts[victim].bmc = "drowsy"
     cluster.set_power(victim, False)
     await until(cluster, lambda: ownership(cluster, group).proof == "expired", "a failover")
+    owner = ownership(cluster, group).owner
+    expect(owner != cluster.coordinator(), "a third server owns the group")
+    await until(cluster, lambda: f"{group}-0" in cluster.world.hosts[owner].active, "it answers")
     expect(not happened(cluster, "fence_executed"), "the fence is still running")
     await until(cluster, lambda: happened(cluster, "fence_executed"), "the device answers")
     cluster.world.hosts[victim].bmc = "ok"
