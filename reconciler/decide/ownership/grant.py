@@ -72,7 +72,7 @@ from specs.instances import is_instance, plain_name
 
 def park(case: GroupCase, record: Ownership, cause: Cause, *, wanted: Wanted) -> GroupPlan:
     """Leave the group without an owner, because it was stopped or has failed too often."""
-    proof = proof_of_stop(case.snapshot, record) or record.proof
+    proof = proof_of_stop(case.snapshot, record) or Proof.NONE
     if record.owner and has_one_primary(case.snapshot, case.name):
         # The owner's report ends now, and the next promotion must not count as the first one.
         record = record.model_copy(update={"proven": proven_resources(case.snapshot, record)})

@@ -36,6 +36,15 @@ def test_a_server_that_blocks_several_groups_is_one_alarm(cluster: FakeCluster) 
     assert {"group/web", "group/jobs"} <= {item["object"] for item in for_scripts}
 
 
+def test_a_missing_proof_is_an_alarm_once_the_group_has_a_new_owner(cluster: FakeCluster) -> None:
+    parked = Ownership(group="web", epoch=1, previous_owner="n2", proof="none", wanted="offline")
+    cluster.online().put(KEYS.group("web"), parked)
+    assert "may run twice" not in cluster.run("status").out
+    owned = Ownership(group="web", epoch=2, owner="n1", boot_id="boot-n1", proof="none")
+    cluster.put(KEYS.group("web"), owned)
+    assert "may run twice" in cluster.run("status").out
+
+
 def test_an_agent_without_specs_shows_its_reason_and_the_next_step(cluster: FakeCluster) -> None:
     reason = "resource type 'pool' of acme 1.0 cannot be used"
     status = ServerStatus(server="n1", boot_id="boot-n1", incarnation="", specs_refusal=reason)

@@ -264,3 +264,13 @@ def test_a_group_that_asks_for_no_proof_is_taken_over_only_when_nothing_else_can
     assert (new.proof, new.owner != "n2") == (Proof.NONE, True)
     heard = Scene().server("n2", levels=0).group("web", proofs=["released", "fenced", "none"])
     assert takeover(heard.own("n2", epoch=4).no_session("n2")) is None
+
+
+def test_a_manual_failover_without_a_proof_does_not_claim_an_earlier_one() -> None:
+    made = Scene().server("n2", levels=0)
+    made.group("web", proofs=["released", "fenced", "none"], failover={"mode": "manual"})
+    made.own("n2", epoch=4, proof=Proof.RELEASED).no_session("n2").at(1.0)
+    parked = takeover(made.silence("n2").challenge("n2"))
+    assert (parked.owner, parked.previous_owner, parked.proof) == (None, "n2", Proof.NONE)
+    new = takeover(made.store(made.decide()).operation(OperationKind.START, "group/web"))
+    assert (new.owner, new.previous_owner, new.proof) == ("n1", "n2", Proof.NONE)
