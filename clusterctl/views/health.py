@@ -298,7 +298,7 @@ def _of_group(view: GroupView, in_specs: bool, records: StoredRecords) -> list[A
     elif view.phase is Phase.ONLINE and view.reasons:
         found.append(Attention(Severity.WARNING, subject, text, look))
     found += _of_instances(view, records) if in_specs else []
-    if view.proof == "none" and view.owner:
+    if view.proof == "none" and view.owner not in (None, view.previous_owner):
         text = "was taken over without proof that its old owner has stopped: it may run twice"
         found.append(Attention(Severity.CRITICAL, subject, text, f"clusterctl why {subject}"))
     if view.wanted != "offline":

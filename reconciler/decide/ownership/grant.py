@@ -63,7 +63,7 @@ from reconciler.decide.servers.membership import (
     standing,
 )
 from reconciler.decide.servers.other_managers import claim_on
-from reconciler.decide.servers.proofs import proof_of_stop
+from reconciler.decide.servers.proofs import proof_of_last_owner, proof_of_stop
 from reconciler.decide.servers.store_life import first_epoch
 from reconciler.decide.snapshot import Snapshot, resource_digest
 from reconciler.decide.wall_time import clock_time
@@ -134,9 +134,10 @@ def _wait_for_barrier(case: GroupCase) -> GroupPlan:
 
 
 def start_unowned(case: GroupCase, record: Ownership) -> GroupPlan:
+    proof = proof_of_last_owner(case.snapshot, record)
     if case.operation is not None and case.operation.kind is OperationKind.START:
         started = Cause("started by an operator")
-        return grant(replace(case, failures=()), record, record.proof, started)
+        return grant(replace(case, failures=()), record, proof, started)
     if record.wanted is Wanted.OFFLINE:
         return GroupPlan(verdict=unowned_verdict(case, record))
     deleted = record.cause_code is CauseCode.DELETED
@@ -148,7 +149,7 @@ def start_unowned(case: GroupCase, record: Ownership) -> GroupPlan:
         return GroupPlan(verdict=unowned_verdict(case, record))
     # The cause is not carried over: if the group fails after being applied again, that counts.
     cause = Cause("the group was re-created") if deleted else record.because.or_else("start")
-    return grant(case, record, record.proof, cause)
+    return grant(case, record, proof, cause)
 
 
 def _is_given_up(case: GroupCase) -> bool:

@@ -28,10 +28,24 @@ def proof_of_stop(snapshot: Snapshot, record: Ownership) -> Proof | None:
     ):
         return Proof.RELEASED
     if proven_off(snapshot, record.owner, record.boot_id):
-        outcome = snapshot.fences[record.owner].record.proof_for(record.boot_id)
-        person = outcome is FenceOutcome.CONFIRMED_BY_PERSON
-        return Proof.CONFIRMED if person else Proof.FENCED
+        return _proof_by_fence(snapshot, record.owner, record.boot_id)
     return Proof.EXPIRED if is_expired(snapshot, record) else None
+
+
+def proof_of_last_owner(snapshot: Snapshot, record: Ownership) -> Proof:
+    """Return the proof with which a group without an owner starts.
+
+    If it was left stopped without a proof, its last owner may have been fenced since.
+    """
+    last = record.previous_owner
+    if record.proof is Proof.NONE and last and proven_off(snapshot, last, record.boot_id):
+        return _proof_by_fence(snapshot, last, record.boot_id)
+    return record.proof
+
+
+def _proof_by_fence(snapshot: Snapshot, server: str, boot_id: str) -> Proof:
+    outcome = snapshot.fences[server].record.proof_for(boot_id)
+    return Proof.CONFIRMED if outcome is FenceOutcome.CONFIRMED_BY_PERSON else Proof.FENCED
 
 
 def is_accepted(spec: GroupSpec, proof: Proof) -> bool:

@@ -43,6 +43,8 @@ def test_a_missing_proof_is_an_alarm_once_the_group_has_a_new_owner(cluster: Fak
     owned = Ownership(group="web", epoch=2, owner="n1", boot_id="boot-n1", proof="none")
     cluster.put(KEYS.group("web"), owned)
     assert "may run twice" in cluster.run("status").out
+    cluster.put(KEYS.group("web"), owned.model_copy(update={"previous_owner": "n1"}))
+    assert "may run twice" not in cluster.run("status").out
 
 
 def test_an_agent_without_specs_shows_its_reason_and_the_next_step(cluster: FakeCluster) -> None:

@@ -266,11 +266,17 @@ def test_a_group_that_asks_for_no_proof_is_taken_over_only_when_nothing_else_can
     assert takeover(heard.own("n2", epoch=4).no_session("n2")) is None
 
 
-def test_a_manual_failover_without_a_proof_does_not_claim_an_earlier_one() -> None:
+@pytest.mark.parametrize(
+    ("fenced_boot", "proof"), [(None, Proof.NONE), ("another", Proof.NONE), (boot("n2"), "fenced")]
+)
+def test_a_manual_failover_without_a_proof_does_not_claim_an_earlier_one(fenced_boot, proof):
     made = Scene().server("n2", levels=0)
     made.group("web", proofs=["released", "fenced", "none"], failover={"mode": "manual"})
     made.own("n2", epoch=4, proof=Proof.RELEASED).no_session("n2").at(1.0)
     parked = takeover(made.silence("n2").challenge("n2"))
     assert (parked.owner, parked.previous_owner, parked.proof) == (None, "n2", Proof.NONE)
-    new = takeover(made.store(made.decide()).operation(OperationKind.START, "group/web"))
-    assert (new.owner, new.previous_owner, new.proof) == ("n1", "n2", Proof.NONE)
+    made.store(made.decide())
+    if fenced_boot:
+        made.fenced("n2", covers=(fenced_boot,))
+    new = takeover(made.operation(OperationKind.START, "group/web"))
+    assert (new.owner, new.previous_owner, new.proof) == ("n1", "n2", proof)
