@@ -225,6 +225,7 @@ class SimDevice:
             and steady > 5.0
             and world.stands(victim)
             and not (world.store_trouble or world.lag)
+            and world.loop.now > world.lag_ends_at + STEADY_S
             and world.paths.reachable(victim)
             and world.paths.reachable(self._me)
         )

@@ -32,6 +32,7 @@ HEARTBEATS = tuple(path_of_heartbeats(network) for network in NETWORKS)
 LENGTHS = (0.15, 0.4, 2.0, 7.0, 13.0, 30.0)
 FIRST_AT_S = 10.0
 LAST_AT_S = 60.0
+LAGS_S = (0.3, 3.0, 12.0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,7 +168,7 @@ _DRAW: dict[str, Draw] = {
     "wish": _wish,
     "wish_more": _wish,
     "stall": lambda r, *_: (r.choice((0.5, 2.0, 8.0, 20.0)),),
-    "lag": lambda r, n, _: (r.choice(n), r.choice((0.3, 3.0, 12.0)), _length(r)),
+    "lag": lambda r, n, _: (r.choice(n), r.choice(LAGS_S), _length(r)),
     "compact": lambda *_: (),
     "apply": lambda r, n, _: (r.choice(n),),
 }
@@ -279,6 +280,7 @@ def _stall(cluster: SimCluster, length: float) -> None:
 
 def _lag(cluster: SimCluster, name: str, behind: float, length: float) -> None:
     cluster.world.lag[name] = behind
+    cluster.world.lag_ends_at = max(cluster.world.lag_ends_at, cluster.loop.now + length + behind)
     _later(cluster, length, cluster.world.lag.pop, name, None)
 
 
@@ -400,6 +402,7 @@ def end_all(cluster: SimCluster) -> None:
     _trouble(cluster, 0.0)
     world.store_stall_until = 0.0
     world.lag.clear()
+    world.lag_ends_at = min(world.lag_ends_at, cluster.loop.now + max(LAGS_S))
     for link in sorted(world.broken):
         cluster.heal(*link)
     for name in cluster.names:

@@ -127,6 +127,7 @@ class World:
         self.slow_replies: dict[str, float] = {}  # operations whose answers travel so long
         self.machines_at = 0.0  # when a machine last began or ceased to stand
         self.slow_keys: dict[str, float] = {}  # commits guarded by these keys travel so long
+        self.lag_ends_at = 0.0  # when the last change that a lag has delayed arrives
         self.slow_watches: dict[tuple[str, str], float] = {}  # delay by server and prefix
         self.version = 0  # of everything that a pulse can hear, but for the time
         self._notes: list[tuple[float, str, dict[str, object]]] = []
