@@ -73,6 +73,7 @@ class GroupRunner:
         self._failed_spec, self._stuck_untried, self._stop_tries = "", False, 0
         self._unwanted: list[str] = []  # why resources stay stopped with another one
         self._is_outdated = False
+        self._awaits_permit = False
         self._has_started = bool(adopted)  # any resource, in this boot
         self._is_unused = adopted is None  # a damaged list of started resources is empty
         self._asked: tuple[str | None, str] | None = None
@@ -228,7 +229,7 @@ class GroupRunner:
         return may_activate(snapshot, self.group, epoch)
 
     async def _run_at(self, want: LocalWant) -> None:
-        has_waited = self._is_unused = False
+        self._awaits_permit = self._is_unused = False
         while self._want is not None and self._want.want is Want.RUN:
             try:
                 if self._epoch != want.epoch or (self._begun != want.epoch and not self.failure):
@@ -241,8 +242,8 @@ class GroupRunner:
                 if self._is_paused():
                     await self._only_watch()
                     continue
-                if has_waited and self._why_not(want.epoch) is None:
-                    has_waited = False
+                if self._awaits_permit and self._why_not(want.epoch) is None:
+                    self._awaits_permit = False
                     await self._recheck()
                     continue
                 # Remember which request was brought up: a newer one ends the watch below.
@@ -255,11 +256,14 @@ class GroupRunner:
                     continue
                 await self._watch_and_start(current, revision)
             except PermitExpired as error:
+                why = self._why_not(want.epoch)
                 self._state.events.emit(
-                    "activation_waits", group=self.group, epoch=want.epoch, reason=str(error)
+                    "activation_waits", group=self.group, epoch=want.epoch, reason=why or str(error)
                 )
+                if why and not self._awaits_permit:
+                    self._publish()
+                self._awaits_permit = True
                 await self._state.clock.sleep(self._state.jitter(PERMIT_RETRY_S))
-                has_waited = True
             except ResourceError as error:
                 resource = error.resource if isinstance(error, StartFailed) else None
                 self._fail(str(error), everywhere=error.everywhere, unstartable=resource)
@@ -650,6 +654,11 @@ class GroupRunner:
             return [claim.refusal(self.group).text]
         return self._pause.reasons(self.phase)
 
+    def _why_start_waits(self) -> str:
+        is_waiting = self._awaits_permit and self.phase is Phase.STARTING
+        why = self._why_not(self._epoch) if is_waiting else None
+        return f"the start of the group is delayed: {why}" if why else ""
+
     def status(self) -> GroupStatus:
         """Return what this server reports about the group. The status loop publishes it."""
         left = [slot.left for _, slot in sorted(self.slots.items())] + self._why_watched()
@@ -659,6 +668,7 @@ class GroupRunner:
             for r in retries
         ]
         waits += [slot.progress or slot.doubt for _, slot in sorted(self.slots.items())]
+        waits.append(self._why_start_waits())
         waits += self._unwanted if self.phase is Phase.ONLINE else ()
         still = FROZEN if self._freeze.is_on else self._gate.reason
         reasons = tuple(text for text in (self.failure, self.stuck, still, *left, *waits) if text)

@@ -143,4 +143,6 @@ SEEDS: tuple[tuple[int, str], ...] = (
     (703, "a stop of before the calm was stored after its last start: not a fault"),
     (125664067, "a lagging watch made an executor seem rebooted, and a second fence began"),
     (80055750, "two servers failed before a lagging executor saw its fence, which cost the quorum"),
+    (10490629, "a liveness check was still delayed after a watch's lag had ended: not a fault"),
+    (10490635, "a start waited for a minute while its server was being fenced, without a reason"),
 )

@@ -378,3 +378,23 @@ async def test_periodic_looks_keep_their_waiter_and_find_what_it_misses(
         found = await resource_slot.first_change(runner.slots, (), runner._state, lambda: True)
     assert found == (["address"] if ends_at == 3 else [])
     assert (driver.waiters, driver.looks) == (1, min(ends_at, resource_slot.CHECKS_PER_WAIT))
+
+
+class CarefulDriver(GatedDriver):
+    async def activate(self, permit: Permit) -> None:
+        permit.check()
+        await super().activate(permit)
+
+
+async def test_a_start_that_is_not_permitted_reports_why() -> None:
+    why = "this server is being fenced"
+    async with running(CarefulDriver()) as runner:
+        runner._why_not = lambda _: why
+        runner.want(RUN)
+        await until(lambda: bool(runner.status().reasons))
+        assert runner.status().reasons == (f"the start of the group is delayed: {why}",)
+        events = runner._state.events.events
+        assert {told["reason"] for name, told in events if name == "activation_waits"} == {why}
+        runner._why_not = lambda _: None
+        await until(lambda: runner.phase is Phase.ONLINE)
+        assert runner.status().reasons == ()
