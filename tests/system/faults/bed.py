@@ -117,6 +117,11 @@ class Bed:
     def running(self, server: str) -> bool:
         return power.read(self.plan.node_directory(server)).running
 
+    def boots(self, server: str) -> int:
+        """How often the server has been switched on."""
+        history = self.plan.node_directory(server) / "power-history.jsonl"
+        return history.read_text().count('"power": "on"')
+
     def all_off(self) -> bool:
         lab = self.plan
         return not any(power.read(lab.node_directory(server)).on for server in self.servers)

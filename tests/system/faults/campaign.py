@@ -65,6 +65,7 @@ class Campaign:
         self._history = os.open(cluster.shared / "history", flags, 0o600)
         self._clients = [SpecClient(n, cluster.lab.directory, self.write) for n in CLIENTS]
         self._waited_for = ""
+        self._left_down: dict[str, int] = {}  # by this round's faults, after so many boots
         self._judged = [0, 0]  # where the last two rounds began, in lines
         self._machine: subprocess.Popen[bytes] | None = None
         self._tails: list[tuple[Callable[[str, Tail], object], str, Tail]] = []
@@ -117,6 +118,7 @@ class Campaign:
         self._say(f"round {planned.number}: {words}" + (" + move" if planned.move_s else ""))
         self._judged = [self._judged[1], len(self.cluster.whole_history())]
         self.write(note("round_begun", round=planned.number, servers=len(self.bed.servers)))
+        self._left_down.clear()
         self._do(planned)
         self.write(note("all_healed", round=planned.number))
         healed = time.monotonic()
@@ -178,6 +180,8 @@ class Campaign:
             if fault.blocked:
                 known["blocked"] = fault.blocked
             self.write(replace(began, more={**began.more, **known}))
+            if fault.stays_down:
+                self._left_down |= {name: self.bed.boots(name) for name in fault.targets}
             if fault.waits:
                 self.write(note("wait_begun", **of))
             steps.append(_Step(time.monotonic() + planned.hold_s, index, lambda: heal(fault)))
@@ -241,8 +245,10 @@ class Campaign:
                 return what
             if what:
                 self._switch_on_idle_ones()
-            if what and self.bed.is_pair:
-                self._start_the_pair()
+                if self.bed.is_pair:
+                    self._start_the_pair()
+                else:
+                    self._restore_the_quorum()
             time.sleep(LOOK_EVERY_S)
 
     def _switch_on_idle_ones(self) -> None:
@@ -263,6 +269,20 @@ class Campaign:
             self._say(f"  an operator switches on {' and '.join(down)}")
             self.write(note("pair_started", servers=down, both_off=bed.all_off()))
             for name in down:
+                bed.power_on(name)
+
+    def _restore_the_quorum(self) -> None:
+        """Without a quorum, nobody can fence and restart the servers that the faults have crashed.
+        The operator switches on only as many as a quorum needs, and none that has booted since, so
+        that a quorum that the cluster loses by itself remains a violation."""
+        bed = self.bed
+        down = sorted(name for name, boots in self._left_down.items() if bed.boots(name) == boots)
+        lacking = bed.majority - (len(bed.servers) - len(down))
+        if lacking > 0:
+            self._left_down.clear()
+            self._say(f"  an operator switches on {' and '.join(down[:lacking])}")
+            self.write(note("quorum_restored", servers=down[:lacking]))
+            for name in down[:lacking]:
                 bed.power_on(name)
 
     def _not_well(self, members: set[str]) -> str:

@@ -62,6 +62,9 @@ def _head(
         both = sum(line.more["both_off"] for line in started)
         yield f"Times that the pair waited for an operator's power button: {len(started)}; with"
         yield f"both servers off: {both}."
+    if restored := told(history, "quorum_restored"):
+        yield "Times that crashes cost the quorum, so that an operator had to switch a server on:"
+        yield f"{len(restored)}."
     if about.picture:
         yield ""
         yield f"![Who ran what, what was broken, what was away]({about.picture})"

@@ -16,7 +16,7 @@ from tests.system.faults import recovery, report, timeline
 from tests.system.faults.__main__ import run
 from tests.system.faults.checks_setup import life, said
 from tests.system.faults.kinds.kind import all_kinds
-from tests.system.faults.schedule import rounds
+from tests.system.faults.schedule import Planned, Round, rounds
 
 KINDS = list(all_kinds().values())
 
@@ -156,6 +156,26 @@ def test_the_operator_starts_the_peer_of_a_server_that_booted_alone(tmp_path, mo
     (fault,), (helped,) = told(found, "fault"), told(found, "pair_started")
     assert sorted([fault.more["detail"], *helped.more["servers"]]) == ["n1", "n2"]
     assert [line.event for line in told(found, "whole", "not_whole")] == ["whole"]
+
+
+@pytest.mark.long
+@pytest.mark.faults
+@pytest.mark.integration
+@pytest.mark.skipif(bool(missing()), reason=missing() or "a lab can be made")
+def test_the_operator_helps_only_when_crashes_have_cost_the_quorum(tmp_path, monkeypatch) -> None:
+    victims = iter(("n3", "n1", "n2"))
+    monkeypatch.setattr("tests.system.faults.bed.Bed.pick", lambda bed, rng: next(victims))
+    one = Round(1, (Planned("bmc-dead", 0.0, 6.0, "1"),))
+    two = Round(2, (Planned("bmc-dead", 0.0, 20.0, "2"), Planned("bmc-says-on", 0.0, 6.0, "3")))
+    found = run(tmp_path, 3, [one, two], 600.0)
+    assert checks.violations(found) == []
+    (helped,) = told(found, "quorum_restored")
+    assert helped.more["servers"] == ["n1"]
+    assert helped.t > told(found, "all_healed")[1].t
+    offs = [line for line in told(found, "power") if line.more["power"] == "off"]
+    assert any(off.server == "n2" and off.t > helped.t for off in offs), "the cluster fenced n2"
+    page = report.write(report.About(3, 1, "abc", "make faults", ""), found)
+    assert "an operator had to switch a server on:\n1." in page
 
 
 @pytest.mark.long

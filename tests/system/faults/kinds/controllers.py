@@ -5,6 +5,7 @@ can tell that one from a dead server; only a storage that refuses old epochs can
 """
 
 import random
+from dataclasses import replace
 
 from tests.system.faults.bed import TTL_S, Bed
 from tests.system.faults.kinds.kind import Fault, kind
@@ -27,8 +28,8 @@ def _crash(bed: Bed, rng: random.Random, mode: str, blocked: str) -> Fault:
     server = bed.pick(rng)
     bed.cluster.break_("bmc", server, mode)
     bed.crash(server)
-    # not switched on by us: the fence that becomes possible does that
-    return with_bmc(bed, mode, server, Fault((server,), lambda: None), blocked)
+    fault = with_bmc(bed, mode, server, Fault((server,), lambda: None), blocked)
+    return replace(fault, stays_down=True)
 
 
 @kind("bmc-dead", "a server dies, and its BMC answers nothing", HOLD_S)

@@ -19,7 +19,8 @@ class Fault:
 
     `waits`: the cluster must start nothing and switch nobody off while it is in force. `remedy` is
     the operator's command that ends that wait; all groups must then run before it is healed.
-    `needs_store`: only `heal` takes it back, and only while the store has a quorum."""
+    `needs_store`: only `heal` takes it back, and only while the store has a quorum.
+    `stays_down`: `heal` leaves its crashed targets down, so that a fence must restart them."""
 
     targets: tuple[str, ...]
     heal: Heal
@@ -28,6 +29,7 @@ class Fault:
     waits: bool = False
     remedy: Callable[[], None] | None = None
     needs_store: bool = False
+    stays_down: bool = False
 
 
 Inject = Callable[[Bed, random.Random], Fault]
