@@ -48,6 +48,7 @@ class Service:
         self._enrolment = enrolment
         self._slots = asyncio.Semaphore(CONNECTION_LIMIT)
         self._open = 0
+        self._closed = asyncio.Event()
 
     @property
     def is_busy(self) -> bool:
@@ -57,14 +58,23 @@ class Service:
         """Read a single request from the connection, and send the response."""
         self._open += 1
         try:
-            if not self._slots.locked():
+            if not self._slots.locked() and not self._closed.is_set():
                 async with self._slots, asyncio.timeout(REQUEST_TIMEOUT_S):
-                    await self._one(reader, writer)
+                    await _first_of(self._one(reader, writer), self._closed.wait())
         except (OSError, TimeoutError, ValueError) as error:
             log.info("a connection ended early: %s", error)
         finally:
             self._open -= 1
             writer.close()
+
+    async def close(self) -> None:
+        """End all requests, so that none uses the store after it is closed.
+
+        Closing the listener is not enough: a connection in its TLS handshake reaches `serve` later.
+        """
+        self._closed.set()
+        while self.is_busy:  # noqa: ASYNC110 (only until the cancellations are delivered)
+            await asyncio.sleep(0.01)
 
     async def _one(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         subject = (writer.get_extra_info("peercert") or {}).get("subject", ())
@@ -151,6 +161,7 @@ async def _listen(
         )
     finally:
         server.close()
+        await service.close()
         await store.close()
         await admin.close()
 
