@@ -36,6 +36,7 @@ from reconciler.ports.store import Put, StoreError, Transaction, Unchanged
 from specs.instances import is_instance
 
 TRIES = 5
+REQUEST_TIMEOUT_S = 30.0  # from Python 3.12 on, an open connection delays the agent's stop
 
 
 class CrmTools:
@@ -60,7 +61,8 @@ class CrmTools:
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            said = await json_lines.receive(reader)
+            async with asyncio.timeout(REQUEST_TIMEOUT_S):
+                said = await json_lines.receive(reader)
             arguments = [str(each) for each in said["arguments"]]
             meta = {str(name): str(value) for name, value in dict(said.get("meta", {})).items()}
             call = Call(str(said["tool"]), arguments, str(said.get("resource", "")), meta)
