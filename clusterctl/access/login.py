@@ -110,7 +110,8 @@ async def _ask_pam(pam: PamSpec, name: str, password: str) -> list[str] | None:
     )
     question = json.dumps([pam.service, name, password]).encode()
     try:
-        answer, _ = await asyncio.wait_for(process.communicate(question), PAM_S)
+        async with asyncio.timeout(PAM_S):
+            answer, _ = await process.communicate(question)
         groups: list[str] | None = json.loads(answer)
     except (TimeoutError, ValueError):
         text = f"PAM did not respond; see /etc/pam.d/{pam.service} on this server"

@@ -471,7 +471,8 @@ class Enrolment:
                 log.warning("etcd learners cannot be promoted to voting members now: %s", error)
             idle_s = PROMOTE_INTERVAL_S if self.joining.is_set() else 10.0
             try:
-                await asyncio.wait_for(self._wait_for_joiner(idle_s), idle_s)
+                async with asyncio.timeout(idle_s):
+                    await self._wait_for_joiner(idle_s)
             except TimeoutError:
                 continue
 

@@ -68,7 +68,8 @@ class Daemon:
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Answer the single request of a connection."""
         try:
-            ask = await asyncio.wait_for(json_lines.receive(reader), 10)
+            async with asyncio.timeout(10):
+                ask = await json_lines.receive(reader)
             writer.write(json_lines.encode(await self.answer(ask)))
             await writer.drain()
         except (OSError, ValueError, TimeoutError) as error:

@@ -75,6 +75,7 @@ class ChassisLights(Outbox):
             raise SendError(f"{server} has no fence level of type {' or '.join(WITH_LIGHT)}")
         try:
             device = RegisteredPower(installed(), self._clock).device(level)
-            await asyncio.wait_for(device.identify(seconds), self.spec.timeout)
+            async with asyncio.timeout(self.spec.timeout):
+                await device.identify(seconds)
         except (FenceError, TimeoutError) as error:
             raise SendError(f"light of {server}: {str(error) or 'no answer in time'}") from None

@@ -55,7 +55,7 @@ async def _end(process: asyncio.subprocess.Process) -> None:
         if process.returncode is None:
             with suppress(ProcessLookupError, TimeoutError):
                 os.killpg(process.pid, number)
-                await asyncio.wait_for(process.communicate(), _END_S)
+                await asyncio.wait_for(process.communicate(), _END_S)  # noqa: TID251 (cleanup)
 
 
 def _reason(errors: str) -> str:

@@ -53,7 +53,8 @@ class LocalConsole:
         with closing(writer), suppress(OSError):
             if not is_own_user(writer.get_extra_info("socket")):
                 return
-            question = await asyncio.wait_for(json_lines.receive(reader), REQUEST_S)
+            async with asyncio.timeout(REQUEST_S):
+                question = await json_lines.receive(reader)
             if "stop" in question:
                 writer.write(json_lines.encode({}))
                 os._exit(0)

@@ -106,7 +106,8 @@ async def in_thread(
     threading.Thread(target=body, name=name, daemon=True).start()
     try:
         # The thread has a better error than this timeout, so give it a little more time.
-        return await asyncio.wait_for(future, timeout_s + _LAST_WORDS_S)
+        async with asyncio.timeout(timeout_s + _LAST_WORDS_S):
+            return await future
     except TimeoutError:
         raise FenceError(f"{name} did not finish within {timeout_s:g} s") from None
     finally:

@@ -401,9 +401,10 @@ class AgentDevice:
         except OSError as error:
             raise FenceError(f"{path} cannot be started: {error.strerror}") from None
         try:
-            output, errors = await asyncio.wait_for(
-                _converse(process, text), end - time.monotonic()
-            )
+            if (left_s := end - time.monotonic()) <= 0:
+                raise TimeoutError  # an expired `asyncio.timeout` would still send the command
+            async with asyncio.timeout(left_s):
+                output, errors = await _converse(process, text)
         except TimeoutError:
             raise FenceError(f"{self._name()} {action} took too long and was killed") from None
         finally:

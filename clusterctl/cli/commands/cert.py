@@ -128,7 +128,7 @@ def renew(cli: CliContext, timeout_s: float, output: str) -> ExitCode:
 
     try:
         layout = Layout().of_cluster(cli.choice.cluster)
-        names = asyncio.run(asyncio.wait_for(_renew(layout), timeout_s))
+        names = asyncio.run(_renew(layout, timeout_s))
     except TimeoutError:
         text = f"no enrolment service answered within {timeout_s:.0f} s"
         raise Failure(
@@ -145,11 +145,11 @@ def renew(cli: CliContext, timeout_s: float, output: str) -> ExitCode:
     return ExitCode.DONE
 
 
-async def _renew(layout: Any) -> list[str]:
+async def _renew(layout: Any, timeout_s: float) -> list[str]:
     from clusterctl.bootstrap import certificates, joining, renewal, upkeep
 
     config = _config(layout)
-    async with upkeep.locked(layout):
+    async with asyncio.timeout(timeout_s), upkeep.locked(layout):
         if certificates.can_sign(layout):
             return renewal.renew_here(layout, config.server)
         return await joining.renew_through_service(layout, config.server, config.endpoints, tries=5)

@@ -87,7 +87,8 @@ class _Screen:
                     self._key.clear()
                     await self._draw()
                     with suppress(TimeoutError):
-                        await asyncio.wait_for(self._key.wait(), REFRESH_S)
+                        async with asyncio.timeout(REFRESH_S):
+                            await self._key.wait()
                 following.cancel()
 
     async def _follow(self) -> None:

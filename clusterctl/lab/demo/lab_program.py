@@ -84,6 +84,6 @@ class LabProgram:
     async def _end(self) -> None:
         if self._process is not None and self._process.stdin is not None:
             self._process.stdin.close()
-            await asyncio.wait_for(self._process.wait(), self._limit_s)
+            await asyncio.wait_for(self._process.wait(), self._limit_s)  # noqa: TID251 (cleanup)
         if self._reader is not None:
             await asyncio.gather(self._reader, return_exceptions=True)

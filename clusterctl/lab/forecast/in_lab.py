@@ -60,7 +60,8 @@ def _servers_of(group: str) -> list[str]:
 
 async def _answers(address: str, port: int) -> bool:
     try:
-        _, writer = await asyncio.wait_for(asyncio.open_connection(address, port), ANSWER_S)
+        async with asyncio.timeout(ANSWER_S):
+            _, writer = await asyncio.open_connection(address, port)
     except OSError:
         return False
     writer.close()

@@ -60,7 +60,7 @@ async def send(channel: Script, notice: Notice) -> str:
         with suppress(ProcessLookupError):
             os.killpg(process.get_pid(), signal.SIGKILL)
         with suppress(TimeoutError):
-            await asyncio.wait_for(output.closed.wait(), 1.0)
+            await asyncio.wait_for(output.closed.wait(), 1.0)  # noqa: TID251 (cleanup)
         process.close()
     if output.size > FLOOD_BYTES:
         raise SendError("the script wrote more than 1 MiB")

@@ -128,7 +128,8 @@ class BoundMirrors(LinuxMirrorEngines):
             return
         try:
             if await self._io(plan.name, checkpoints.load, binding) is not None:
-                await asyncio.wait_for(self._has_published.wait(), STORE_TIMEOUT_S)
+                async with asyncio.timeout(STORE_TIMEOUT_S):
+                    await self._has_published.wait()
         except TimeoutError:
             raise HostError("the store has not confirmed that this disk is up to date") from None
         if await self._was_reset(plan.name, binding):

@@ -59,7 +59,7 @@ async def answers(
         if process.returncode is None:
             with suppress(ProcessLookupError, TimeoutError):
                 os.killpg(process.pid, signal.SIGKILL)
-                await asyncio.wait_for(process.communicate(), _END_S)
+                await asyncio.wait_for(process.communicate(), _END_S)  # noqa: TID251 (cleanup)
 
 
 async def _neighbours(query: LogQuery, network: Network) -> LogBatch:

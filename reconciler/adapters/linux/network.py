@@ -122,9 +122,8 @@ class LinuxNetwork:
         loop = asyncio.get_running_loop()
         packets = _bound_packet_socket(address, interface)
         try:
-            mac = await asyncio.wait_for(
-                _first_user(loop, packets, address, own, window_s), window_s + REQUEST_TIMEOUT_S
-            )
+            async with asyncio.timeout(window_s + REQUEST_TIMEOUT_S):
+                mac = await _first_user(loop, packets, address, own, window_s)
         except OSError as error:
             raise HostError(f"can't probe {address} on {interface}: {error.strerror}") from error
         finally:

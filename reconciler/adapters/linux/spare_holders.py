@@ -38,7 +38,8 @@ class SpareHolders:
             self._keeping[name].add_done_callback(lambda _: self._keeping.pop(name))
             self._keeping[name].add_done_callback(lambda _: over.set())
             with suppress(TimeoutError):
-                await asyncio.wait_for(over.wait(), WAIT_S)
+                async with asyncio.timeout(WAIT_S):
+                    await over.wait()
 
     def take(self, name: str) -> Line | None:
         """Return a connection to the resource's spare supervisor, or None if none is ready.

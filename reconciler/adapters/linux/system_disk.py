@@ -40,7 +40,8 @@ class SystemDisk:
     async def current_problems(self) -> tuple[str, ...]:
         """Check now. If the disk is too slow, return the result of the last check."""
         try:
-            return await asyncio.wait_for(self._shared_check(), CHECK_TIMEOUT_S)
+            async with asyncio.timeout(CHECK_TIMEOUT_S):
+                return await self._shared_check()
         except TimeoutError:
             return self.problems
 

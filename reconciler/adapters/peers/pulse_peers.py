@@ -254,7 +254,8 @@ class PulsePeers:
         `run()` must be running in another task. Raises `PulseError`.
         """
         try:
-            await asyncio.wait_for(self._configured.wait(), timeout_s)
+            async with asyncio.timeout(timeout_s):
+                await self._configured.wait()
         except TimeoutError:
             raise PulseError(
                 f"no heartbeat daemon answered on {self._socket_path} in {timeout_s} s"

@@ -1,8 +1,10 @@
 """Checkouts and remotes of a real git, and what goes wrong with them."""
 
+import asyncio
 import base64
 import os
 import select
+import signal
 import socket
 import threading
 from functools import partial
@@ -11,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from clusterctl.sync import git as product
 from clusterctl.sync.branch import checked_url
 from tests.support.cli.fixtures import KEYS
 from tests.support.monitors.watch import document
@@ -122,6 +125,25 @@ def test_a_fetch_that_hangs_ends_by_ctrl_c_and_by_its_time_out(site: Site) -> No
             assert b"git-upload-pack" in sent.read()  # which ends only once git is gone
         site.cluster.monkeypatch.setattr("clusterctl.sync.git.TIMEOUT_S", 2.0)
         assert "took longer than 2 s" in site.sync(*remote).out
+
+
+async def test_a_git_that_ignores_sigterm_is_killed_after_a_cancellation(tmp_path, monkeypatch):
+    monkeypatch.setattr(product, "_END_S", 0.05)
+    started, start = asyncio.Queue(), asyncio.create_subprocess_exec
+
+    async def stubborn(*argv, **options):
+        process = await start("sh", "-c", "trap '' TERM; echo; exec sleep 60", **options)
+        await process.stdout.readline()
+        started.put_nowait(process)
+        return process
+
+    monkeypatch.setattr(asyncio, "create_subprocess_exec", stubborn)
+    task = asyncio.create_task(product.git(tmp_path, "fetch"))
+    process = await started.get()
+    task.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await task
+    assert await process.wait() == -signal.SIGKILL
 
 
 def test_addresses_without_protection_are_refused() -> None:

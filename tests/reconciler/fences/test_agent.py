@@ -223,6 +223,21 @@ async def test_nothing_starts_when_the_right_to_fence_is_over(fake: Fake) -> Non
     assert fake.calls() == ["status []"]
 
 
+async def test_no_command_is_sent_if_the_deadline_passes_while_the_program_starts(
+    fake: Fake, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sent = []
+
+    async def converse(process, text):
+        sent.append(text)
+        return "", ""
+
+    monkeypatch.setattr(agent, "_converse", converse)
+    with pytest.raises(FenceError, match="off took too long"):
+        await fake.device()._call("off", time.monotonic())
+    assert sent == []
+
+
 async def test_a_secret_is_in_no_message(fake: Fake, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PDU_PASSWORD", "hunter2")
     test = await fake.device().self_test()

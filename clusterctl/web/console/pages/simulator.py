@@ -47,7 +47,8 @@ async def _show(request: Request) -> Response:
     faults = parse_faults(specs, **chosen)
     work = _WORKER.submit(_simulate, subject, faults, allowance_of(visit, "simulator"))
     try:
-        outcome = await asyncio.wait_for(asyncio.wrap_future(work), SIMULATION_TIMEOUT_S)
+        async with asyncio.timeout(SIMULATION_TIMEOUT_S):
+            outcome = await asyncio.wrap_future(work)
     except TimeoutError:
         text = f"the simulation did not finish within {SIMULATION_TIMEOUT_S:g} s"
         raise Failure(text, ExitCode.TIMEOUT, "clusterctl simulate") from None
