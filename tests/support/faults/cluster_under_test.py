@@ -211,13 +211,16 @@ class ClusterUnderTest:
         self, *names: str, state: str = "online", timeout_s: float = 2 * WAIT_S
     ) -> float:
         def there() -> bool:
-            answer = self.ctl("get", "server", "-o", "json", check=False)
-            if answer.status:
-                return False
-            states = {e["metadata"]["name"]: e["status"]["state"] for e in json.loads(answer.out)}
-            return all(states[name] == state for name in names or self.servers)
+            states = self._server_states()
+            return all(states.get(name) == state for name in names or self.servers)
 
         return self.eventually(there, f"{names or self.servers} are {state}", timeout_s)
+
+    def _server_states(self) -> dict[str, str]:
+        """Empty when the store does not answer."""
+        answer = self.ctl("get", "server", "-o", "json", check=False)
+        listed = [] if answer.status else json.loads(answer.out)
+        return {each["metadata"]["name"]: each["status"]["state"] for each in listed}
 
     def wait_event(self, name: str, since: float, timeout_s: float = WAIT_S, **fields: Any) -> Any:
         """The first event of this name since then whose fields are these."""
@@ -353,7 +356,17 @@ class ClusterUnderTest:
             if server["state"] in ("off", "crashed"):
                 self.break_("power", name, "on")
         self.break_("heal")
-        self.wait_servers()
+
+        def all_online() -> bool:
+            # A fence attempt that was running at `fence confirm` may switch its victim off after
+            # the power-on above, and the cluster leaves a confirmed server off.
+            states = self._server_states()
+            for name in self.servers:
+                if states.get(name) == "fenced" and self.lab_server(name)["state"] == "off":
+                    self.break_("power", name, "on", check=False)
+            return all(states.get(name) == "online" for name in self.servers)
+
+        self.eventually(all_online, f"{self.servers} are online", 2 * WAIT_S)
         if self.group()["wanted"] == "offline":
             self.ctl("start", "group/web")
         self.wait_group()
