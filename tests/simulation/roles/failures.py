@@ -28,7 +28,7 @@ from tests.simulation.roles.steps import (
 )
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.instances import TIMEOUT_S
-from tests.support.simulator.play import until
+from tests.support.simulator.play import never, until
 from tests.support.simulator.restoring import FIRST, back_up, restore, say_restored
 from tests.support.simulator.scenarios import ask, blocked, expect, isolate, ownership, rejoin
 
@@ -128,6 +128,57 @@ async def primary_is_isolated(cluster: SimCluster) -> None:
     await until(cluster, lambda: place(cluster) == "n2", "a failover")
     rejoin(cluster, "n1")
     await until(cluster, lambda: cluster.primaries() == ["n2"], "the old primary ends")
+
+
+async def _report_off(cluster: SimCluster, server: str, result: str) -> None:
+    """Make the server's BMC read off, and wait for a fence with this result."""
+    start = len(cluster.world.trace)
+    cluster.world.hosts[server].bmc = "says-off"
+    await until(cluster, lambda: bool(lines_since(cluster, start, result)), result)
+
+
+async def _resume_as_fenced(cluster: SimCluster, server: str) -> None:
+    host = cluster.world.hosts[server]
+    boot = host.boot
+    expect(instance(cluster, server) is not None, "the instance has survived the fence")
+    cluster.unfreeze(server)
+    await until(cluster, lambda: instance(cluster, server) is None, "its stop", within_s=0.5)
+    await until(cluster, lambda: host.boot > boot, f"{server} resets itself")
+
+
+async def frozen_replica_is_reported_off(cluster: SimCluster) -> None:
+    """Its server has no group's address, so nothing contradicts the BMC."""
+    await begin(cluster)
+    cluster.freeze("n3")
+    await _report_off(cluster, "n3", "fence_confirmed")
+    await succeed(cluster, OperationKind.STOP)
+    await until(cluster, lambda: cluster.owner("a@n3") is None, "the instance counts as stopped")
+    await _resume_as_fenced(cluster, "n3")
+
+
+async def frozen_primary_without_an_address_is_reported_off(cluster: SimCluster) -> None:
+    await begin(cluster)
+    cluster.world.answering = False
+    cluster.freeze("n1")
+    await _report_off(cluster, "n1", "fence_confirmed")
+    await until(cluster, lambda: place(cluster) == "n2", "a failover")
+    await _resume_as_fenced(cluster, "n1")
+    await reach(cluster, "RPR", "n2")
+
+
+async def address_of_a_frozen_primary_contradicts_its_bmc(cluster: SimCluster) -> None:
+    await begin(cluster)
+    cluster.freeze("n1")
+    await _report_off(cluster, "n1", "still answers from MAC")
+    await stays(cluster, lambda: (roles(cluster), cluster.owner("a")), "the primary", 15.0)
+
+
+async def etcd_member_of_a_silent_replica_contradicts_its_bmc(cluster: SimCluster) -> None:
+    start = await begin(cluster)
+    cluster.hang_agent("n3")
+    cluster.kill_pulse("n3", 30.0)
+    await _report_off(cluster, "n3", "the etcd member on n3 still answers")
+    await never(cluster, lambda: bool(lines_since(cluster, start, "fence_confirmed")), "a proof", 8)
 
 
 async def primary_is_isolated_for_a_moment(cluster: SimCluster) -> None:
@@ -517,6 +568,10 @@ STORIES = (
     (primary_dies_until_it_has_no_restarts, ROLES),
     (replicas_die, ROLES),
     (primary_is_isolated, DECEIVED),
+    (frozen_replica_is_reported_off, DECEIVED),
+    (frozen_primary_without_an_address_is_reported_off, DECEIVED),
+    (address_of_a_frozen_primary_contradicts_its_bmc, ROLES),
+    (etcd_member_of_a_silent_replica_contradicts_its_bmc, ROLES),
     (primary_is_isolated_for_a_moment, ROLES),
     (primary_must_stop_without_the_store, STOPPING),
     (promotion_waits_for_the_heartbeat_daemon, ROLES),

@@ -16,6 +16,10 @@ QUICK = (
     failures.server_of_the_primary_dies_with_the_store_leader,
     failures.replicas_are_told_of_a_lost_primary,
     failures.primary_is_isolated,
+    failures.frozen_replica_is_reported_off,
+    failures.frozen_primary_without_an_address_is_reported_off,
+    failures.address_of_a_frozen_primary_contradicts_its_bmc,
+    failures.etcd_member_of_a_silent_replica_contradicts_its_bmc,
     failures.promote_completes_late,
     failures.two_primaries_are_found,
     first_primary.found_primary_misses_a_roll_call,
@@ -54,7 +58,7 @@ def test_story(story: Story, variant: Variant, seed: int) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", [*range(10), 7048, 91090202])
+@pytest.mark.parametrize("seed", [*range(10), 7048, 48008164, 91090202])
 def test_every_promise_is_kept_under_chaos(seed: int) -> None:
     """Replay one with `python -m tests.simulation --roles --size 3 --seed N --trace`."""
     assert run_seed(seed, 3, roles=True).violation is None

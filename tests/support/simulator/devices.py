@@ -20,7 +20,9 @@ from reconciler.ports.power import (
     Wanted,
     always,
 )
+from specs.instances import plain_name
 from specs.scalars import parse_duration
+from tests.support.simulator.database import NAME as DATABASE
 from tests.support.simulator.ears import MISSES
 from tests.support.simulator.facts import Deceived, PairShot, PowerCommand
 from tests.support.simulator.pair.machines import IN_PAIR_LOOP
@@ -91,7 +93,10 @@ class SimDevice:
         if world.ears.missed(self._named, self._me) < MISSES:
             return True
         reachable = world.link_up(self._named, self._me, "public")
-        return world.answering and bool(host.active) and reachable
+        # The database has no address to probe, which leaves only the server's etcd member.
+        has_address = any(plain_name(resource) != DATABASE for resource in host.active)
+        answers = has_address or world.paths.answers(self._me, self._named)
+        return world.answering and bool(host.active) and reachable and answers
 
     @property
     def _server(self) -> str:
