@@ -1,11 +1,13 @@
 """What a release must pass. Each stage is one command that exits with 0 only if its claim holds."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 SEED = "{seed}"
 """Stands for a number that follows from the code, so that each change meets new seeds."""
 SEEDS = 2000
+_ALL_SEEDS = range(SEEDS)
+_ROLES_PARTS = 4
 _PYTHON = ".venv/bin/python -m"
 _LONG = (
     "tests/simulation",
@@ -30,15 +32,17 @@ _MARKS = "-q --instafail -m 'long and not guest'"
 
 @dataclass(frozen=True, slots=True)
 class Stage:
-    """`hours` only ends a stage that hangs."""
+    """`hours` only ends a stage that hangs. `seeds` are offsets from the code's seed."""
 
     name: str
     claim: str
     command: str
     hours: float = 4.0
+    seeds: range = _ALL_SEEDS
 
     def command_at(self, seed: int) -> str:
-        return self.command.replace(SEED, str(seed)).replace("{end}", str(seed + SEEDS))
+        first, end = seed + self.seeds.start, seed + self.seeds.stop
+        return self.command.replace(SEED, str(first)).replace("{end}", str(end))
 
 
 def _make(target: str, arguments: str) -> str:
@@ -82,6 +86,15 @@ def _seeds(name: str, claim: str, options: str = "") -> Stage:
     return Stage(name, claim, f'make simulate SEEDS={SEED}:{{end}} ARGS="{arguments}"', hours=8.0)
 
 
+def _roles_seeds() -> Iterator[Stage]:
+    """Split the slowest seeds, because only a finished stage carries over to another machine."""
+    for part in range(1, _ROLES_PARTS + 1):
+        name = "seeds-roles" if part == 1 else f"seeds-roles-{part}"
+        claim = f"So do simulated primaries and replicas (part {part} of {_ROLES_PARTS})."
+        seeds = range(SEEDS * (part - 1) // _ROLES_PARTS, SEEDS * part // _ROLES_PARTS)
+        yield replace(_seeds(name, claim, "--roles"), seeds=seeds)
+
+
 STAGES = (
     Stage(
         "translations",
@@ -102,7 +115,7 @@ STAGES = (
     ),
     _seeds("seeds", "Simulated clusters keep every invariant under faults."),
     _seeds("seeds-pair", "So do simulated pairs.", "--size 2"),
-    _seeds("seeds-roles", "So do simulated primaries and replicas.", "--roles"),
+    *_roles_seeds(),
     Stage(
         "seeds-mirror",
         "A simulated mirror loses no acknowledged write.",

@@ -150,3 +150,10 @@ def test_a_seeds_stage_skips_its_finished_seeds(stage, tmp_path):
     command = [sys.executable, "-m", "tests.simulation", "--seeds", "0:1", *options[:-1], file]
     output = subprocess.check_output(command, cwd=ROOT, text=True, timeout=300)
     assert output.endswith("1 in an earlier run; 0 of 1 failed\n")
+
+
+def test_the_roles_stages_together_run_each_of_2000_seeds_once():
+    commands = [stage.command_at(6000) for stage in STAGES if "--roles" in stage.command]
+    bounds = [command.split()[2].removeprefix("SEEDS=").split(":") for command in commands]
+    seeds = [seed for first, end in bounds for seed in range(int(first), int(end))]
+    assert seeds == list(range(6000, 8000))
