@@ -17,7 +17,14 @@ from clusterctl.views.votes import count_votes
 from clusterctl.web.api.live import View
 from clusterctl.web.console.frame.causes import consequences_of
 from reconciler.decide.records import EventRecord, Operation
-from reconciler.decide.records.maintenance import Pause, pause_name
+from reconciler.decide.records.maintenance import (
+    CLUSTER,
+    Pause,
+    ProcedureKind,
+    ProcedureState,
+    ProcedureStep,
+    pause_name,
+)
 from specs.errors import nearest
 from specs.loading.load import TypeCatalogue
 from specs.spec_set import SpecSet
@@ -99,6 +106,14 @@ class Moment:
 
     def pause(self, target: str) -> Pause | None:
         return self.state.records.pauses.get(pause_name(target))
+
+    @property
+    def is_shutting_down(self) -> bool:
+        """Whether all servers may go down soon. After a halt at POWER, some may have begun."""
+        found = self.state.records.procedures.get(CLUSTER)
+        if found is None or not found.is_open or found.kind is not ProcedureKind.CLUSTER_SHUTDOWN:
+            return False
+        return found.state is ProcedureState.RUNNING or found.step is ProcedureStep.POWER
 
     def monitors_of(self, *targets: str) -> list[MonitorView]:
         names = (name for name, one in self.specs.monitors.items() if one.spec.target in targets)

@@ -137,6 +137,8 @@ async function findOtherServer() {
   form.hidden = !address;
   if (!address || !isNeeded()) return;
   form.action = address + form.dataset.path;
+  // The other server is going down too, and a browser's error page would never reconnect.
+  if (byId("shutting-down")) return;
   // The reader presses the button where leaving may lose something: what was typed into a form,
   // or a session that began without a quorum, which only this server knows.
   if ((wasLive || page.link === "lost") && byId("live") && !byId("panel").firstChild) {

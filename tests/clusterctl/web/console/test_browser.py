@@ -8,8 +8,9 @@ import pytest
 
 from clusterctl.language import _, use_language
 from clusterctl.web.api import visit
+from reconciler.decide.records.maintenance import CLUSTER, Procedure
 from tests.support.api.given import login_url, served, site_of
-from tests.support.cli.fixtures import WALL, FakeCluster, SteadyClock
+from tests.support.cli.fixtures import KEYS, WALL, FakeCluster, SteadyClock
 from tests.support.console.chromium import PHONE, Chromium, findings, link_is, screenshot
 from tests.support.console.shop import MARKUP, PAGES, Quorum, report, trouble
 
@@ -103,6 +104,44 @@ async def test_what_is_not_live_is_grey_and_says_since_when(
             shop.remove(key)
         await link_is(page, "ended")
         await says_it_is_old(page, "Your session has ended")
+
+
+@pytest.mark.parametrize(
+    ("kind", "state", "step", "switches"),
+    [
+        ("cluster shutdown", "running", "stop", False),
+        ("cluster shutdown", "halted", "power", False),
+        ("cluster shutdown", "halted", "stop", True),
+        ("cluster shutdown", "done", "power", True),
+        ("server reboot", "running", "power", True),
+    ],
+)
+async def test_a_page_leaves_its_lost_server_unless_all_servers_go_down(
+    shop, chromium, monkeypatch, kind, state, step, switches
+):
+    site, others = site_of(shop.state, shop.catalogue), {}
+    monkeypatch.setattr(visit.Visit, "other_consoles", lambda *_: others)
+    procedure = Procedure(id="1", kind=kind, state=state, step=step, servers=("n1",))
+    async with served(site_of(shop.state, shop.catalogue), "127.0.0.2") as other:
+        async with served(site) as url:
+            others.update(n1=url, n2=other)
+            page = await chromium.open(await login_url(site, url))
+            await link_is(page, "live")
+            shop.put(KEYS.procedure(CLUSTER), procedure)
+            report(shop, "failed", "a later change")
+            await page.locator("#alarm", has_text="a later change").wait_for(state="attached")
+        if not switches:
+            await page.get_by_role("button", name="Switch to another server").wait_for()
+            # A page that has begun to switch searches no more.
+            await page.wait_for_event("request", lambda one: one.url == f"{other}/login/ready")
+            async with served(site, port=int(url.rpartition(":")[2])):
+                await link_is(page, "live")
+                assert page.url.startswith(url)
+                shop.remove(KEYS.procedure(CLUSTER))
+                report(shop, "online")
+                await page.get_by_role("heading", name="The cluster is healthy").wait_for()
+        await page.wait_for_url(f"{other}/**")
+        await link_is(page, "live")
 
 
 async def test_a_page_without_its_script_turns_grey(shop: FakeCluster, chromium: Chromium) -> None:
