@@ -57,7 +57,7 @@ async def flood(lab: LabUnderTest) -> None:
 
 
 def main() -> None:
-    with tempfile.TemporaryDirectory() as top, LabUnderTest.running(Path(top, "d")) as lab:
+    with LabUnderTest.running(Path(tempfile.mkdtemp(prefix="clusterctl-bench-"))) as lab:
         shared(lab, "specs.yaml").write_text(SPECS)
         ctl("apply", str(shared(lab, "specs.yaml")))
         ctl("notify", "test")

@@ -195,7 +195,8 @@ def hybrid_lab(directory: Path, servers: int = 4) -> Iterator[HybridLab]:
     A fifth server is in no server group.
     """
     lab = LabUnderTest(directory / "lab")
-    with pytest.MonkeyPatch.context() as patch:
+    with pytest.MonkeyPatch.context() as patch, contextlib.ExitStack() as stack:
+        stack.callback(lab.down)
         patch.setenv("CLUSTERCTL_CONTEXT", str(lab.directory / "context.yaml"))
         patch.setenv("CLUSTERCTL_LAB", str(lab.directory))
         try:
@@ -211,7 +212,6 @@ def hybrid_lab(directory: Path, servers: int = 4) -> Iterator[HybridLab]:
                 print(node, HybridLab(lab, directory).log(node))
             print(clusterctl("events", check=False).stdout)
             print(clusterctl("status", check=False).stdout)
-            lab.down()
 
 
 def up(hybrid: HybridLab, specs: Path, text: str = SPECS) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from clusterctl.lab.demo import data
-from tests.support.lab.lab_under_test import clusterctl, needs_lab
+from tests.support.lab.lab_under_test import LabUnderTest, clusterctl, needs_lab
 from tests.support.mirror.pair import usable
 
 pytestmark = [
@@ -26,7 +26,7 @@ def test_every_acknowledged_row_survives_a_power_loss_and_the_way_back(tmp_path:
     try:
         done = clusterctl("demo", "--data", "--dir", lab, timeout_s=800.0)
     finally:  # a demo that was killed at the timeout leaves its lab
-        clusterctl("lab", "down", "--dir", lab, check=False)
+        LabUnderTest(Path(lab)).down()
     assert "none is missing" in done.stdout
     assert "both sides are identical" in done.stdout
     assert "of 256 MiB were copied" in done.stdout

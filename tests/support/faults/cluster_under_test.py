@@ -83,11 +83,13 @@ class ClusterUnderTest:
 
     def down(self, *, keep: Path | None = None) -> None:
         """End the lab; `keep` is where its logs are copied to first."""
-        self._users.close()
-        self._lab_commands.close()
-        if keep is not None:
-            shutil.copytree(self.lab.directory / "servers", keep, ignore=_only_logs)
-        self.lab.down()
+        try:
+            self._users.close()
+            self._lab_commands.close()
+            if keep is not None:
+                shutil.copytree(self.lab.directory / "servers", keep, ignore=_only_logs)
+        finally:
+            self.lab.down()
 
     # -- what a user types -------------------------------------------------------------------
 

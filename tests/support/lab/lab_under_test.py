@@ -23,6 +23,7 @@ from clusterctl.lab import inside, plan, up
 from clusterctl.views.cluster_state import read_run
 from clusterctl.views.stored import StoredRecords
 from reconciler.config_sync.encryption import files_keys
+from tests.support.lab.signals import deferred_signals
 
 SOURCE = Path(__file__).parents[3]
 TOOLS = (str(SOURCE / ".tools/usr/bin"),)
@@ -57,9 +58,12 @@ needs_systemd_lab = [
 
 
 def clusterctl(
-    *arguments: str, check: bool = True, timeout_s: float = COMMAND_TIMEOUT_S
+    *arguments: str,
+    check: bool = True,
+    timeout_s: float = COMMAND_TIMEOUT_S,
+    own_session: bool = False,
 ) -> subprocess.CompletedProcess[str]:
-    """One command line, as a user types it."""
+    """Run one command line, as a user types it. With `own_session`, Ctrl-C misses it."""
     done = subprocess.run(
         [sys.executable, "-m", "clusterctl.app", *arguments],
         cwd=SOURCE,
@@ -68,6 +72,7 @@ def clusterctl(
         text=True,
         timeout=timeout_s,
         check=False,
+        start_new_session=own_session,
     )
     if check:
         assert done.returncode == 0, f"{arguments}: {done.stderr}{done.stdout}"
@@ -132,7 +137,13 @@ class LabUnderTest:
     @classmethod
     def start(cls, directory: Path, *options: str) -> "LabUnderTest":
         up = ("lab", "up", "--dir", str(directory), "--detach", "-o", "json", *options)
-        clusterctl(*up, timeout_s=2 * COMMAND_TIMEOUT_S)  # a pair reboots both servers in drills
+        try:
+            # A pair reboots both servers in drills.
+            done = clusterctl(*up, check=False, timeout_s=2 * COMMAND_TIMEOUT_S)
+        except BaseException:  # an interrupt or a timeout kills `lab up` before it can clean up
+            cls(directory).down("--keep-files")  # its logs show why it took so long
+            raise
+        assert done.returncode == 0, f"{up}: {done.stderr}{done.stdout}"
         return cls(directory)
 
     @classmethod
@@ -162,9 +173,14 @@ class LabUnderTest:
         finally:
             lab.down()
 
-    def down(self) -> None:
-        if (self.directory / "lab.json").exists():
-            clusterctl("lab", "down", "--dir", str(self.directory))
+    def down(self, *options: str) -> None:
+        """Remove the lab, even if Ctrl-C arrives meanwhile.
+
+        A caller may delete the directory next, and a lab without `lab.json` cannot be removed.
+        """
+        with deferred_signals():
+            if (self.directory / "lab.json").exists():
+                clusterctl("lab", "down", "--dir", str(self.directory), *options, own_session=True)
 
     @property
     def plan(self) -> plan.Plan:

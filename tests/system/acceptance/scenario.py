@@ -5,12 +5,14 @@ python -m tests.system.acceptance.scenario DIAGNOSTICS SCENARIO_AS_JSON
 
 import json
 import random
+import shutil
 import signal
 import statistics
 import sys
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -54,10 +56,22 @@ def random_steps(
         yield dice.choice(events), dice.choice(PAIR), gathered
 
 
-def run(scenario: Scenario, diagnostics: Path) -> None:
+@contextmanager
+def lab_folder() -> Iterator[Path]:
+    """Provide a temporary folder. It is kept while its lab exists, so `lab down` can be retried."""
     # Not $TMPDIR: a lab cannot lie in /var or /run.
-    with tempfile.TemporaryDirectory(prefix="acceptance-", dir="/tmp") as temporary:
-        folder = Path(temporary)
+    folder = Path(tempfile.mkdtemp(prefix="acceptance-", dir="/tmp"))
+    try:
+        yield folder
+    finally:
+        if (folder / "lab/lab.json").exists():
+            print(f"the lab was not removed; next: clusterctl lab down --dir {folder / 'lab'}")
+        else:
+            shutil.rmtree(folder)
+
+
+def run(scenario: Scenario, diagnostics: Path) -> None:
+    with lab_folder() as folder:
         source = unpack_release(folder / "release") if UPGRADE in scenario.columns else SOURCE
         rows = [ROWS[name] for name in scenario.rows]
         cluster = Cluster(folder / "lab", rows, source, scenario.servers)

@@ -1,6 +1,7 @@
 """The table is complete, and the runner reports what its jobs did."""
 
 import json
+import shutil
 import sys
 from itertools import islice
 from pathlib import Path
@@ -15,7 +16,7 @@ from tests.system.acceptance.columns import COLUMNS
 from tests.system.acceptance.jobs import Job, _Run, run_all
 from tests.system.acceptance.pair_columns import PAIR_COLUMNS
 from tests.system.acceptance.rows import MIRRORED, ROWS, SERVICES
-from tests.system.acceptance.scenario import random_steps
+from tests.system.acceptance.scenario import lab_folder, random_steps
 from tests.system.acceptance.selection import DEFAULT, TABLE
 from tests.system.acceptance.site_columns import SITE_COLUMNS
 
@@ -127,3 +128,14 @@ def test_a_job_that_hangs_in_c_code_shows_where(tmp_path: Path) -> None:
     finally:
         run.process.kill()
         run.process.wait()
+
+
+def test_a_folder_is_kept_only_while_its_lab_exists(capsys: pytest.CaptureFixture[str]) -> None:
+    with lab_folder() as removed:
+        (removed / "lab").mkdir()
+    with lab_folder() as kept:
+        (kept / "lab").mkdir()
+        (kept / "lab/lab.json").touch()
+    shutil.rmtree(kept)
+    assert not removed.exists()
+    assert capsys.readouterr().out.endswith(f"next: clusterctl lab down --dir {kept}/lab\n")

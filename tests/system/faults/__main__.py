@@ -20,6 +20,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterable, Sequence
+from contextlib import ExitStack
 from pathlib import Path
 
 from tests.support.faults import checks
@@ -109,10 +110,11 @@ def run(directory: Path, servers: int, plan: Iterable[Round], seconds: float) ->
                 break
         return list(campaign.cluster.whole_history())
     finally:
-        keep_history(campaign, directory)
-        keep_states(campaign, directory)
-        campaign.close()
-        campaign.cluster.down(keep=directory / f"logs-{os.getpid()}")
+        with ExitStack() as cleanup:
+            cleanup.callback(campaign.cluster.down, keep=directory / f"logs-{os.getpid()}")
+            cleanup.callback(campaign.close)
+            keep_history(campaign, directory)
+            keep_states(campaign, directory)
 
 
 def keep_history(campaign: Campaign, directory: Path) -> None:

@@ -8,6 +8,8 @@ import sys
 from contextlib import ExitStack
 from pathlib import Path
 
+import pytest
+
 from clusterctl.lab import firmware, loops, power
 from tests.support.lab.lab_under_test import (
     SOURCE,
@@ -163,6 +165,60 @@ def test_an_interrupted_up_takes_itself_down(tmp_path: Path) -> None:
         assert process.wait(60) == 130
     assert traces(directory) == []
     assert not (directory / "lab.json").exists()
+
+
+_INTERRUPTED_DOWN = """
+import os, pathlib, signal, subprocess, sys
+from tests.support.lab.lab_under_test import LabUnderTest
+
+class Interrupted(subprocess.Popen):
+    def communicate(self, *args, **options):
+        os.killpg(0, signal.SIGINT)  # as a terminal does
+        return super().communicate(*args, **options)
+
+subprocess.Popen = Interrupted
+signal.signal(signal.SIGINT, signal.default_int_handler)
+LabUnderTest(pathlib.Path(sys.argv[1])).down()
+"""
+
+
+def test_ctrl_c_ends_a_test_run_only_after_its_lab_is_removed(tmp_path: Path) -> None:
+    lab = LabUnderTest.start(tmp_path / "a", "--servers", "1", "--bare")
+    try:
+        done = subprocess.run(
+            [sys.executable, "-c", _INTERRUPTED_DOWN, str(lab.directory)],
+            cwd=SOURCE,
+            capture_output=True,
+            text=True,
+            timeout=300,
+            check=False,
+            start_new_session=True,
+        )
+        assert traces(lab.directory) == [], done.stderr
+        assert not lab.directory.exists(), done.stderr
+        assert done.returncode == -signal.SIGINT, done.stderr
+    finally:
+        lab.down()
+
+
+def test_a_start_that_is_interrupted_leaves_no_lab(tmp_path: Path, monkeypatch) -> None:
+    lab, communicate = LabUnderTest(tmp_path / "a"), subprocess.Popen.communicate
+
+    def interrupted(process, *args, **options):
+        if "up" not in process.args:
+            return communicate(process, *args, **options)
+        eventually((lab.directory / "root.json").exists, "the lab's root process runs", 120)
+        process.kill()  # `subprocess.run` would too, but waits only 0.25 s for the exit
+        process.wait(60)
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(subprocess.Popen, "communicate", interrupted)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            LabUnderTest.start(lab.directory, "--servers", "1", "--bare")
+        assert traces(lab.directory) == []
+    finally:
+        lab.down()
 
 
 def test_up_refuses_a_directory_that_holds_something_else(tmp_path: Path) -> None:
