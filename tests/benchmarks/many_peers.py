@@ -14,6 +14,7 @@ from unittest.mock import patch
 from reconciler.pulse.packet import Heartbeat, KeyRing
 from reconciler.pulse.process import Pulse
 from reconciler.pulse.settings import Configuration, PathSettings
+from tests.support.ports import free_port
 
 INTERVAL, NEIGHBOURS, KEY = 0.05, 6, b"k" * 32
 LOOPBACK = "127.0.0.1"
@@ -42,8 +43,7 @@ class _Others:
     def __init__(self, stack: ExitStack, servers: int) -> None:
         self._socket = stack.enter_context(_bound())
         peers = {f"n{number}": self._socket.getsockname() for number in range(1, servers)}
-        with _bound() as one, _bound() as other:
-            self._ports = {"private": one.getsockname()[1], "public": other.getsockname()[1]}
+        self._ports = {"private": free_port(), "public": free_port()}
         paths = {name: PathSettings(LOOPBACK, port, peers) for name, port in self._ports.items()}
         self.pulse = Pulse(f"{stack.enter_context(tempfile.TemporaryDirectory())}/pulse", None)
         parts: tuple[Any, ...] = self.pulse._selector, self.pulse._link, self.pulse._paths

@@ -1,7 +1,6 @@
 """Debian's own receivers and checkers read what is sent and shipped."""
 
 import shutil
-import socket
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -11,7 +10,8 @@ import pytest
 
 from clusterctl.notices.channels import SendError, send
 from reconciler.adapters.etcd import TlsFiles
-from tests.support.notices.given import free_port, notice, notifier, secret, until
+from tests.support.notices.given import notice, notifier, secret, until
+from tests.support.ports import free_port
 
 SHIPPED = Path(__file__).parents[3] / "packaging/monitoring"
 PROGRAMS = ("snmptrapd", "rsyslogd", "promtool")
@@ -34,7 +34,7 @@ def daemon(log: Path, *argv: object) -> Iterator[None]:
 
 
 async def test_snmptrapd_reads_each_version_by_the_mib(tmp_path: Path) -> None:
-    port, log, config = free_port(socket.SOCK_DGRAM), tmp_path / "log", tmp_path / "conf"
+    port, log, config = free_port(), tmp_path / "log", tmp_path / "conf"
     config.write_text(
         "authCommunity log c0mmunity\nauthUser log cluster priv\n"
         "createUser cluster SHA-256 long-enough AES also-long-enough\n"
@@ -61,7 +61,7 @@ async def test_snmptrapd_reads_each_version_by_the_mib(tmp_path: Path) -> None:
 
 
 async def test_rsyslog_reads_each_transport(tmp_path: Path, pki: TlsFiles) -> None:
-    ports = {"udp": free_port(socket.SOCK_DGRAM), "tcp": free_port(), "tls": free_port()}
+    ports = {"udp": free_port(), "tcp": free_port(), "tls": free_port()}
     log, config, local = tmp_path / "log", tmp_path / "conf", tmp_path / "s"
     config.write_text(f"""
         global(net.enableDNS="off" processInternalMessages="on"

@@ -16,7 +16,8 @@ from clusterctl.web import events, ports
 from clusterctl.web.server import WebService
 from reconciler.adapters.etcd import TlsFiles
 from tests.support.cli.fixtures import KEYS, FakeCluster
-from tests.support.notices.given import FakeAgent, connection, free_port, running, secret, until
+from tests.support.notices.given import FakeAgent, connection, running, secret, until
+from tests.support.ports import free_port
 
 TOKEN = "0123456789abcdef"
 
@@ -77,8 +78,8 @@ async def test_a_taken_port_and_a_broken_certificate_are_told_and_pass(
 ) -> None:
     file = shutil.copy(pki.cert, cluster.directory)
     certificate = {"file": file, "keyFile": str(pki.key)}
-    with socket.create_server(("127.0.0.1", 0)) as other:
-        port = other.getsockname()[1]
+    port = free_port()
+    with socket.create_server(("127.0.0.1", port)) as other:
         async with serving(cluster, pki, port=port, certificate=certificate) as (agent, client):
             other.close()
             agent.changed.set()

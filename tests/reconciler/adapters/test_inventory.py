@@ -17,6 +17,7 @@ from reconciler.ports.inventory import Need
 from reconciler.ports.probes import Sample
 from reconciler.probe import inventory
 from reconciler.probe.versions import version
+from tests.support.ports import free_port
 
 
 def program(path: Path, text: str = "#!/bin/sh\n") -> Path:
@@ -80,8 +81,8 @@ def test_users_directories_devices_and_interfaces(tmp_path: Path) -> None:
 
 
 def test_a_port_is_taken_by_whoever_listens_on_it() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as listening:
-        port = listening.getsockname()[1]
+    port = free_port()
+    with socket.create_server(("127.0.0.1", port)):
         assert lacks("port", f"127.0.0.1:{port}") == [f"port 127.0.0.1:{port}"]
         assert lacks("port", f"127.0.0.2:{port}") == []
     assert lacks("port", f"127.0.0.1:{port}") == []

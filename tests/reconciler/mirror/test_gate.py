@@ -1,7 +1,6 @@
 """Engines that already run make no connection while the gate of either server is closed."""
 
 import asyncio
-import socket
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 
@@ -10,6 +9,7 @@ import pytest
 from reconciler.adapters.linux.mirror_engines import LinuxMirrorEngines
 from reconciler.ports.mirrors import EngineView, MirrorPlan
 from tests.support.mirror.pair import DEADLINE_S, usable
+from tests.support.ports import free_port
 
 pytestmark = [
     pytest.mark.integration,
@@ -43,8 +43,7 @@ class Server:
 async def servers(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[list[Server]]:
     folder = tmp_path_factory.mktemp("gate")
     (folder / "key").write_text('{"keys": ["shared"]}')
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    port = free_port()
     both = [Server(folder, "n1", "n2", port), Server(folder, "n2", "n1", port)]
     try:
         for server in both:

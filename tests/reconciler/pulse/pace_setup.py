@@ -1,7 +1,6 @@
 """Setup that `test_pace.py` shares with other tests."""
 
 import json
-import socket
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -9,6 +8,7 @@ from typing import Any
 import pytest
 
 from reconciler.pulse.process import Pulse
+from tests.support.ports import free_port
 
 
 @pytest.fixture
@@ -21,9 +21,7 @@ def pulse(tmp_path: Path) -> Iterator[Pulse]:
 
 
 def configuration(interval: float, misses: int) -> dict[str, Any]:
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-        probe.bind(("127.0.0.1", 0))
-        port = probe.getsockname()[1]
+    port = free_port()
     other = {"n2": {"address": "127.0.0.1", "port": port}}
     message = {
         "op": "configure",

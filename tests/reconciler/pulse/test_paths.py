@@ -5,6 +5,7 @@ import socket
 
 from reconciler.pulse.paths import Paths
 from reconciler.pulse.settings import PathSettings
+from tests.support.ports import free_port
 
 
 def woken(selector: selectors.BaseSelector) -> bool:
@@ -14,10 +15,7 @@ def woken(selector: selectors.BaseSelector) -> bool:
 def test_a_datagram_wakes_only_who_listens_and_is_kept_for_who_does_not() -> None:
     with selectors.DefaultSelector() as selector, socket.socket(type=socket.SOCK_DGRAM) as sender:
         paths = Paths(selector)
-        free = socket.socket(type=socket.SOCK_DGRAM)
-        free.bind(("127.0.0.1", 0))
-        port = free.getsockname()[1]
-        free.close()
+        port = free_port()
         settings = PathSettings("127.0.0.1", port, {"n2": ("127.0.0.1", 9)})
         assert paths.bind({"private": settings}, "demo") == {}
         paths.listen(wanted=False)

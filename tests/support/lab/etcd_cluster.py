@@ -4,7 +4,6 @@ import asyncio
 import os
 import shutil
 import signal
-import socket
 import subprocess
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -15,6 +14,7 @@ import pytest
 from reconciler.adapters.etcd import EtcdStore, StoreTiming, TlsFiles
 from reconciler.ports.store import StoreError
 from tests.support.lab.certificates import Authority
+from tests.support.ports import free_ports
 
 _TOOLS = Path(__file__).parents[3] / ".tools"
 READY_S = 15.0
@@ -140,7 +140,7 @@ class EtcdCluster:
         """`more`: further arguments of each member."""
         authority = Authority.create(directory / "pki")
         cluster = cls(directory, authority, authority.issue("root", "admin"), release)
-        ports = _free_ports(2 * size)
+        ports = free_ports(2 * size)
         cluster.peers = {f"m{i + 1}": f"https://127.0.0.1:{ports[2 * i]}" for i in range(size)}
         for index, name in enumerate(cluster.peers):
             cluster._make(name, ports[2 * index + 1], "new", *more)
@@ -160,7 +160,7 @@ class EtcdCluster:
 
     def prepare(self) -> tuple[EtcdMember, str]:
         """One more member, to be started once the others know of its peer URL."""
-        peer, client = _free_ports(2)
+        peer, client = free_ports(2)
         name = f"m{len(self.members) + 1}"
         self.peers[name] = f"https://127.0.0.1:{peer}"
         return self._make(name, client, "existing"), self.peers[name]
@@ -273,14 +273,3 @@ def _arguments(
         "--enable-grpc-gateway=false",
         "--logger=zap",
     ]
-
-
-def _free_ports(count: int) -> list[int]:
-    sockets = [socket.socket() for _ in range(count)]
-    try:
-        for held in sockets:
-            held.bind(("127.0.0.1", 0))
-        return [int(held.getsockname()[1]) for held in sockets]
-    finally:
-        for held in sockets:
-            held.close()

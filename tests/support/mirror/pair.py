@@ -22,6 +22,7 @@ from reconciler.adapters.linux import loop_device
 from reconciler.mirror.decide import promotion
 from reconciler.mirror.header import Header
 from reconciler.mirror.settings import Settings
+from tests.support.ports import free_ports
 
 ROOT = Path(__file__).resolve().parents[3]
 DEADLINE_S = 30.0
@@ -265,7 +266,7 @@ def pair(
     cluster = cluster or Cluster()
     key = directory / "key"
     key.write_text("secret of the mirror\n")
-    ports = free_ports() if addresses[0] == addresses[1] else (7788, 7788)
+    ports = free_ports(2) if addresses[0] == addresses[1] else (7788, 7788)
     sides = []
     for mine, name in enumerate(("a", "b")):
         own = directory / name
@@ -314,11 +315,3 @@ def reaped(directory: Path) -> Iterator[None]:
         assert reaper.stdin is not None
         reaper.stdin.close()
         assert reaper.wait(DEADLINE_S) == 0
-
-
-def free_ports() -> tuple[int, int]:
-    with (
-        socket.create_server(("127.0.0.1", 0)) as one,
-        socket.create_server(("127.0.0.1", 0)) as two,
-    ):
-        return one.getsockname()[1], two.getsockname()[1]

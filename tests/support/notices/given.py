@@ -2,7 +2,6 @@
 
 import asyncio
 import itertools
-import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import asynccontextmanager, closing, suppress
 from pathlib import Path
@@ -47,12 +46,6 @@ def secret(directory: Path, text: str) -> dict[str, str]:
     path = directory / f"secret-{next(_numbers)}"
     path.write_text(f"{text}\n")
     return {"file": str(path)}
-
-
-def free_port(kind: int = socket.SOCK_STREAM) -> int:
-    with socket.socket(type=kind) as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 def connection(state: MemoryState) -> Connection:

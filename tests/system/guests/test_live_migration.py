@@ -18,6 +18,7 @@ from reconciler.ports.driver import ResourceState
 from reconciler.ports.host import HostError
 from reconciler.resources import _live_migration
 from tests.support.guests.marks import guest_test
+from tests.support.ports import free_port
 from tests.support.resources.places import permit
 from tests.system.guests.virtual_machine_setup import Machines, tiny
 
@@ -96,8 +97,7 @@ class Moving:
 @pytest.fixture
 async def moving(tiny: Path, tmp_path: Path) -> AsyncIterator[Moving]:
     authority = certificates.make_authority("test")
-    with socket.create_server((ADDRESSES["n2"]["private"], 0)) as free:
-        port = free.getsockname()[1]
+    port = free_port()
     machines, drivers = {}, []
     for server in ADDRESSES:
         make_certificates(tmp_path / f"{server}-pki", authority, server)

@@ -5,6 +5,8 @@ import asyncio
 from types import TracebackType
 from typing import Self
 
+from tests.support.ports import free_port
+
 
 class Gate:
     """`url` stands for `https://127.0.0.1:<target_port>`."""
@@ -12,7 +14,7 @@ class Gate:
     def __init__(self, target_port: int) -> None:
         self._target_port = target_port
         self._server: asyncio.Server | None = None
-        self._port = 0
+        self._port = free_port()
         self._open = asyncio.Event()
         self._links: dict[asyncio.Task[None], None] = {}
 
@@ -36,7 +38,6 @@ class Gate:
         self._open.set()
         if self._server is None:
             self._server = await asyncio.start_server(self._accept, "127.0.0.1", self._port)
-            self._port = self._server.sockets[0].getsockname()[1]
 
     def stall(self) -> None:
         self._open.clear()

@@ -17,6 +17,7 @@ from reconciler.binding import BoundDriver
 from reconciler.ports.driver import ResourceError, ResourceState
 from reconciler.runner import record
 from specs.errors import SpecErrors
+from tests.support.ports import free_port
 from tests.support.resources.places import driver_of, permit, resource_from
 
 pytestmark = pytest.mark.integration
@@ -266,11 +267,6 @@ def test_a_wrong_field_is_one_clear_message(fields: dict[str, object], sentence:
     }
     with pytest.raises(SpecErrors, match=sentence):
         resource_from(json.dumps(document))
-
-
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        return int(probe.getsockname()[1])
 
 
 def port_is_free(port: int) -> bool:

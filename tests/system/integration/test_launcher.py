@@ -18,7 +18,7 @@ from clusterctl.host.layout import Layout
 from reconciler.adapters.etcd import handshake
 from reconciler.adapters.etcd.member_files import member_facts
 from tests.support.lab.etcd_cluster import RELEASES
-from tests.system.integration.member_restart_setup import free_ports
+from tests.support.ports import free_ports
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(180)]
 ADDRESS = "127.0.1.1"

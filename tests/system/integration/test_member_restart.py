@@ -25,7 +25,7 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.records import FenceIntent
 from reconciler.ports.store import Put, Transaction, Unavailable
 from tests.support.lab.etcd_cluster import RELEASES
-from tests.system.integration.member_restart_setup import free_ports
+from tests.support.ports import free_ports
 
 pytestmark = [pytest.mark.integration, pytest.mark.long, pytest.mark.timeout(300)]
 NAMES = ("n1", "n2", "n3")

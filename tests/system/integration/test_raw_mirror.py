@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import socket
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from pathlib import Path
@@ -15,6 +14,7 @@ from reconciler.binding import BoundDriver, bind, clear
 from reconciler.disks.raw_release import attachment
 from reconciler.ports.driver import ResourceState
 from tests.support.mirror.pair import usable
+from tests.support.ports import free_port
 from tests.support.resources.memory_disks import MemoryConsents, MemoryRecords
 from tests.support.resources.places import driver_of, permit, resource_from
 from tests.system.integration.shared_disk_setup import needs_loop_devices, run
@@ -42,8 +42,7 @@ spec:
 async def driver(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[BoundDriver]:
     monkeypatch.setattr(mirror_bindings, "STATE_DIRECTORY", str(tmp_path))
     (key := tmp_path / "key").write_text(json.dumps({"keys": ["0123456789abcdef" * 4]}))
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        resource = resource_from(TEXT.format(at=tmp_path, port=free.getsockname()[1]))
+    resource = resource_from(TEXT.format(at=tmp_path, port=free_port()))
     async with LinuxHost(tmp_path / "run", None, key, "boot") as host:
         place = replace(
             driver_of(resource, host).place,

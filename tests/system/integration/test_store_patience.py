@@ -26,7 +26,8 @@ from clusterctl.host.facts import Facts
 from clusterctl.host.layout import BootstrapError, Layout
 from reconciler.adapters.etcd.admin import EtcdAdmin
 from reconciler.ports.store import Indeterminate
-from tests.support.lab.etcd_cluster import OWN_RELEASE, EtcdCluster, _free_ports
+from tests.support.lab.etcd_cluster import OWN_RELEASE, EtcdCluster
+from tests.support.ports import free_ports
 
 pytestmark = pytest.mark.integration
 
@@ -66,7 +67,7 @@ async def test_an_election_fails_no_command_and_replaces_no_member(
     monkeypatch.setattr("clusterctl.bootstrap.units.are_installed", lambda: False)
     monkeypatch.setattr(recovery, "heard_by_pulse", lambda _: set())
     OWN_RELEASE.require()
-    layout, (client, peer) = Layout(tmp_path), _free_ports(2)
+    layout, (client, peer) = Layout(tmp_path), free_ports(2)
     facts = Facts(
         cluster="demo",
         networks={"private": "127.0.1.0/24"},
@@ -79,7 +80,7 @@ async def test_an_election_fails_no_command_and_replaces_no_member(
     request = _TokenRequest(600, None, replace=False, admin=True)
     todo = restoring.Plan(layout, cast("Any", None), "", facts, identity, restoring.Revival())
     argv = [OWN_RELEASE.etcd, "--config-file", str(layout.etcd_config)]
-    with subprocess.Popen(argv, stderr=subprocess.DEVNULL) as etcd:  # noqa: ASYNC220
+    with subprocess.Popen(argv) as etcd:  # noqa: ASYNC220
         try:
             await first_server.secure_first_server(layout, facts, identity, 60)
             first = tokens.decode(await _token(layout, request))

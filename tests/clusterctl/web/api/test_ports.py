@@ -18,7 +18,8 @@ from reconciler.adapters.etcd import TlsFiles
 from tests.clusterctl.web.api.fixtures import V1, World
 from tests.support.api.given import PASSWORD, app_of, served
 from tests.support.cli.fixtures import KEYS
-from tests.support.notices.given import FakeAgent, event, free_port, running, until
+from tests.support.notices.given import FakeAgent, event, running, until
+from tests.support.ports import free_port
 
 
 async def batches(url: str, headers: Any) -> AsyncIterator[str]:

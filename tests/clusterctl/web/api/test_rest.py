@@ -14,7 +14,8 @@ from reconciler.loops import sidecars
 from specs.listener import ListenerSpec
 from tests.clusterctl.web.api.fixtures import V1, World
 from tests.support.cli.fixtures import KEYS
-from tests.support.notices.given import free_port, running, until
+from tests.support.notices.given import running, until
+from tests.support.ports import free_port
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(300)]
 

@@ -13,6 +13,7 @@ from tests.support.api.given import login_url, served, site_of
 from tests.support.cli.fixtures import KEYS, WALL, FakeCluster, SteadyClock
 from tests.support.console.chromium import PHONE, Chromium, findings, link_is, screenshot
 from tests.support.console.shop import MARKUP, PAGES, Quorum, report, trouble
+from tests.support.ports import free_port
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(400)]
 
@@ -81,7 +82,7 @@ async def test_what_is_not_live_is_grey_and_says_since_when(
     monkeypatch.setattr(visit, "RECHECK_S", 0)
     quorum = Quorum()
     site = site_of(shop.state, shop.catalogue, faults=quorum)
-    async with served(site) as url:
+    async with served(site, port=free_port()) as url:
         page = await chromium.open(await login_url(site, url))
         await page.clock.set_system_time(datetime.fromtimestamp(WALL + 3600, UTC))
         await page.reload()
@@ -123,7 +124,7 @@ async def test_a_page_leaves_its_lost_server_unless_all_servers_go_down(
     monkeypatch.setattr(visit.Visit, "other_consoles", lambda *_: others)
     procedure = Procedure(id="1", kind=kind, state=state, step=step, servers=("n1",))
     async with served(site_of(shop.state, shop.catalogue), "127.0.0.2") as other:
-        async with served(site) as url:
+        async with served(site, port=free_port()) as url:
             others.update(n1=url, n2=other)
             page = await chromium.open(await login_url(site, url))
             await link_is(page, "live")
