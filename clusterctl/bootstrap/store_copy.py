@@ -9,8 +9,8 @@ import asyncio
 import json
 import shutil
 import socket
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Iterator
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from pathlib import Path
 
 from clusterctl.bootstrap.etcd_member import LOOPBACK
@@ -35,10 +35,11 @@ async def opened_copy(layout: Layout, cluster: str, wait_s: float) -> AsyncItera
     """
     folder, log = layout.state / "etcd.copy", layout.state / "etcd.copy.log"
     shutil.rmtree(folder, ignore_errors=True)  # left by an interrupted attempt
-    try:
+    with ExitStack() as cleanup:
+        cleanup.callback(shutil.rmtree, folder, ignore_errors=True)
         try:
             _copy(layout.etcd_data / "member", folder)
-            endpoint = f"https://{LOOPBACK}:{_free_port()}"
+            endpoint = f"https://{LOOPBACK}:{cleanup.enter_context(_reserved_port())}"
             write_file(folder / "etcd.yaml", _config(layout, folder, endpoint))
             write_file(log, "")
             with log.open("ab") as output:
@@ -64,8 +65,6 @@ async def opened_copy(layout: Layout, cluster: str, wait_s: float) -> AsyncItera
             with suppress(ProcessLookupError):
                 process.kill()
             await process.wait()
-    finally:
-        shutil.rmtree(folder, ignore_errors=True)
 
 
 def _copy(member: Path, folder: Path) -> None:
@@ -78,10 +77,16 @@ def _copy(member: Path, folder: Path) -> None:
     shutil.copytree(member, folder / "member")
 
 
-def _free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind((LOOPBACK, 0))
-        return int(probe.getsockname()[1])
+@contextmanager
+def _reserved_port() -> Iterator[int]:
+    """Hold a port, so that the kernel gives it to no other program before etcd listens on it.
+
+    etcd can bind it all the same: it sets SO_REUSEADDR too, and this socket does not listen.
+    """
+    with socket.socket() as reservation:
+        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reservation.bind((LOOPBACK, 0))
+        yield int(reservation.getsockname()[1])
 
 
 def _config(layout: Layout, folder: Path, endpoint: str) -> str:

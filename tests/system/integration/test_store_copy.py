@@ -1,9 +1,13 @@
 """The data of a real member that lacks a majority, opened as a copy, with each Debian's etcd."""
 
+import asyncio
 import json
 import os
+import socket
 import subprocess
+from contextlib import suppress
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 
@@ -12,8 +16,10 @@ from clusterctl.host.layout import BootstrapError, Layout
 from reconciler.decide.keys import Keys
 from reconciler.ports.store import Put, Transaction
 from tests.support.lab.etcd_cluster import RELEASES, Release
+from tests.support.ports import free_ports
 
 KEYS = Keys("demo")
+WAIT_S = 180  # only ends a start that hangs
 
 
 def content(folder: Path) -> dict[Path, int]:
@@ -22,7 +28,7 @@ def content(folder: Path) -> dict[Path, int]:
 
 async def lose_the_majority(layout: Layout) -> None:
     """Store a key, then add a second voter that never starts."""
-    client, peer, absent = (f"https://127.0.0.1:{store_copy._free_port()}" for _ in range(3))
+    client, peer, absent = (f"https://127.0.0.1:{port}" for port in free_ports(3))
     config = json.loads(store_copy._config(layout, layout.etcd_data, client))
     config |= {"listen-peer-urls": peer, "initial-advertise-peer-urls": peer}
     config |= {"initial-cluster": f"copy={peer}", "force-new-cluster": False}
@@ -30,24 +36,27 @@ async def lose_the_majority(layout: Layout) -> None:
     layout.etcd_config.write_text(json.dumps(config))
     argv = ["etcd", "--config-file", str(layout.etcd_config)]
     store = first_server.open_store(layout, "demo", (client,))
-    with subprocess.Popen(argv, stderr=subprocess.DEVNULL) as etcd:  # noqa: ASYNC220
-        try:
-            assert await store_copy._answers(store, KEYS, etcd, 60)  # type: ignore[arg-type]
-            await store.commit(Transaction((), (Put(KEYS.head, b"kept"),)), timeout_s=30)
-            files = layout.certificate("ca"), layout.certificate("admin"), layout.key("admin")
-            tls = [f"--{o}={f}" for o, f in zip(("cacert", "cert", "key"), files, strict=True)]
-            add = ["member", "add", "n2", f"--peer-urls={absent}", "--command-timeout=30s"]
-            subprocess.run(["etcdctl", f"--endpoints={client}", *tls, *add], check=True)  # noqa: ASYNC221
-        finally:
+    etcd = await asyncio.create_subprocess_exec(*argv)  # pytest shows its log after a failure
+    try:
+        answers = await store_copy._answers(store, KEYS, etcd, WAIT_S)
+        assert answers, f"etcd does not answer; its exit status: {etcd.returncode}"
+        await store.commit(Transaction((), (Put(KEYS.head, b"kept"),)), timeout_s=30)
+        files = layout.certificate("ca"), layout.certificate("admin"), layout.key("admin")
+        tls = [f"--{o}={f}" for o, f in zip(("cacert", "cert", "key"), files, strict=True)]
+        add = ["member", "add", "n2", f"--peer-urls={absent}", "--command-timeout=30s"]
+        subprocess.run(["etcdctl", f"--endpoints={client}", *tls, *add], check=True)  # noqa: ASYNC221
+    finally:
+        with suppress(ProcessLookupError):
             etcd.kill()
-            await store.close()
+        await etcd.wait()
+        await store.close()
 
 
-@pytest.mark.integration
-@pytest.mark.parametrize("release", RELEASES, ids=str)
-async def test_a_copy_answers_and_the_original_is_untouched(
-    release: Release, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.fixture(params=RELEASES, ids=str)
+async def layout(
+    request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> Layout:
+    release: Release = request.param
     release.require()
     monkeypatch.setenv("PATH", f"{Path(release.etcd).parent}:{os.environ['PATH']}")
     layout = Layout(tmp_path)
@@ -56,8 +65,32 @@ async def test_a_copy_answers_and_the_original_is_untouched(
     layout.certificate("ca").write_bytes(authority.pem)
     first_server.write_certificates(layout, authority, first_server.Identity("n1", ("127.0.0.1",)))
     await lose_the_majority(layout)
+    return layout
+
+
+@pytest.mark.integration
+async def test_the_port_is_reserved_until_etcd_listens(
+    layout: Layout, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    start, attempts = asyncio.create_subprocess_exec, []
+
+    async def start_after_another_program(*argv, cwd, **options):
+        url = json.loads((cwd / "etcd.yaml").read_text())["listen-client-urls"]
+        with socket.socket() as other, pytest.raises(OSError, match="already in use"):
+            other.bind(("127.0.0.1", urlsplit(url).port))
+        attempts.append(url)
+        return await start(*argv, cwd=cwd, **options)
+
+    monkeypatch.setattr(asyncio, "create_subprocess_exec", start_after_another_program)
+    async with store_copy.opened_copy(layout, "demo", WAIT_S) as store:
+        assert await store.get(KEYS.head, timeout_s=30) is not None
+    assert len(attempts) == 1
+
+
+@pytest.mark.integration
+async def test_a_copy_answers_and_the_original_is_untouched(layout: Layout) -> None:
     before = content(layout.etcd_data)
-    async with store_copy.opened_copy(layout, "demo", 60) as store:
+    async with store_copy.opened_copy(layout, "demo", WAIT_S) as store:
         found = await store.get(KEYS.head, timeout_s=30)
     assert found is not None
     assert found.value == b"kept"
@@ -66,5 +99,5 @@ async def test_a_copy_answers_and_the_original_is_untouched(
 
     (layout.etcd_data / "member/snap/db").write_bytes(b"damaged" * 4096)
     with pytest.raises(BootstrapError, match="cannot open the store's data"):
-        async with store_copy.opened_copy(layout, "demo", 60):
+        async with store_copy.opened_copy(layout, "demo", WAIT_S):
             pytest.fail("damaged data were opened")
