@@ -19,7 +19,7 @@ from tests.support.lab.etcd_cluster import RELEASES, Release
 from tests.support.ports import free_ports
 
 KEYS = Keys("demo")
-WAIT_S = 180  # only ends a start that hangs
+WAIT_S = 60
 
 
 def content(folder: Path) -> dict[Path, int]:
