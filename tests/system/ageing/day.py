@@ -30,6 +30,13 @@ would hide small leaks if there were a new one each day."""
 TIMEOUT = ("--timeout", f"{PATIENCE_S:.0f}s")
 
 
+def require_success(response: httpx2.Response) -> None:
+    """Fail with the server's reason, which `raise_for_status` omits and no log keeps."""
+    if not response.is_success:
+        reason = response.read().decode(errors="replace")
+        raise AssertionError(f"{response.url}: {response.status_code}: {reason}")
+
+
 class Days:
     """`done` counts each activity once its effect was seen."""
 
@@ -110,20 +117,20 @@ class Days:
 
     def _visit(self, server: str, edit: str) -> None:
         """Log in and look around. Only a visitor who edits logs out; other sessions expire."""
-        url = self._cluster.urls[server]
+        url, hooks = self._cluster.urls[server], {"response": [require_success]}
         with httpx2.Client(
-            base_url=url, verify=self._trust, timeout=PATIENCE_S, trust_env=False
+            base_url=url, verify=self._trust, timeout=PATIENCE_S, trust_env=False, event_hooks=hooks
         ) as client:
             me = client.post("/api/v1/login", json={"name": USER, "password": PASSWORD})
-            client.headers["X-CSRF-Token"] = me.raise_for_status().json()["csrf"]
+            client.headers["X-CSRF-Token"] = me.json()["csrf"]
             self.done["logins"] += 1
             for path in ("/", "/api/v1/status", "/api/v1/events", "/metrics"):
-                client.get(path).raise_for_status()
+                client.get(path)
             with client.stream("GET", "/api/v1/watch") as stream:
-                next(stream.raise_for_status().iter_lines())
+                next(stream.iter_lines())
             if edit:
                 note = document("Group", "note", startup="manual")
                 note["metadata"]["labels"] = {"edit": edit}
                 body, once = {"yaml": json.dumps(note)}, {"Idempotency-Key": edit}
-                client.post("/api/v1/apply", json=body, headers=once).raise_for_status()
-                client.post("/api/v1/logout", json={}).raise_for_status()
+                client.post("/api/v1/apply", json=body, headers=once)
+                client.post("/api/v1/logout", json={})
