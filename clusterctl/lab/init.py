@@ -106,7 +106,7 @@ def _services(lab: plan.Plan, node: plan.Node) -> list[Service]:
             "etcd",
             [*launcher, "etcd", "--config-file", str(configuration / "etcd.yaml")],
             [configuration / "etcd.yaml"],
-            real_time_priority=5,  # as its unit gives it
+            real_time_priority=5,  # its unit gives this only once etcd is ready
         ),
         Service(
             "spare",
