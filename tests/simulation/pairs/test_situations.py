@@ -152,6 +152,7 @@ def test_the_server_with_old_data_returns_alone() -> None:
         await waits(cluster, "n1", 30.0)
         await never(cluster, lambda: bool(cluster.world.hosts["n1"].active), "a start", 60.0)
         expect(not count(cluster, "fence_requested"), "it fences nobody")
+        expect(count(cluster, "n1 pair_blocked") == 1, "it logs once why it waits")
         plug_in(cluster, "n2")
         await protected(cluster)
 
