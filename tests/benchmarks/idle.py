@@ -108,7 +108,7 @@ def _because(parts: dict[str, dict[str, float]], floor: float) -> str:
 
 
 def _online(lab: Lab) -> int:
-    """A lab's etcd has no real-time priority, and may not answer while many groups start."""
+    """The store may not answer in time while many groups start."""
     printed = lab.clusterctl("status", "-o", "json", check=False) or "{}"
     return sum(group["phase"] == "online" for group in json.loads(printed).get("groups", ()))
 
