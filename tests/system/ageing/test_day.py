@@ -1,9 +1,12 @@
 """A refused request ends a run of more than an hour, so the error must say why."""
 
+from functools import partial
+from unittest.mock import MagicMock
+
 import httpx2
 import pytest
 
-from tests.system.ageing.day import require_success
+from tests.system.ageing.day import Days, require_success
 
 
 def streamed(status: int, body: bytes) -> httpx2.Response:
@@ -21,3 +24,17 @@ def test_a_successful_watch_is_not_read_to_its_end() -> None:
     response = streamed(200, b"event")
     require_success(response)
     assert not response.is_stream_consumed
+
+
+def test_a_refused_apply_ends_the_visit(monkeypatch: pytest.MonkeyPatch) -> None:
+    def respond(request: httpx2.Request) -> httpx2.Response:
+        if request.url.path == "/api/v1/apply":
+            return httpx2.Response(503, text="no leader")
+        return httpx2.Response(200, json={"csrf": "token"})
+
+    client = partial(httpx2.Client, transport=httpx2.MockTransport(respond))
+    monkeypatch.setattr(httpx2, "Client", client)
+    monkeypatch.setattr("tests.system.ageing.day.ssl", MagicMock())
+    days = Days(MagicMock(urls={"n1": "https://127.0.0.1"}))
+    with pytest.raises(AssertionError, match="/api/v1/apply: 503: no leader"):
+        days._visit("n1", edit="1")
