@@ -127,8 +127,8 @@ STAGES = (
         "The disk drivers work on Debian's kernel.",
         _make("guest-test", "-q --instafail tests"),
     ),
-    Stage("table", "Every workload survives every event.", _make("acceptance", "--table")),
-    Stage("table-pair", "So it does on a pair.", _make("acceptance", "--table --servers 2")),
+    Stage("table", "The acceptance table passes.", _make("acceptance", "--table")),
+    Stage("table-pair", "It also passes on a pair.", _make("acceptance", "--table --servers 2")),
     *(
         Stage(
             f"faults-{servers}",
