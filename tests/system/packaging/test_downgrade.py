@@ -140,6 +140,10 @@ def miss_a_release(machine: Machine) -> None:
     join(machine, "echo next: clusterctl adopt web; exit 3")
 
 
+def protect_the_store(machine: Machine) -> None:
+    join(machine, "echo the store is protected")
+
+
 def lose_the_store(machine: Machine) -> None:
     join(machine, "exit 1")
 
@@ -222,7 +226,8 @@ def test_only_the_check_of_the_store_can_be_skipped(
 
 
 @pytest.mark.parametrize(
-    "event", [release_a_group, release_with_a_full_disk, miss_a_release, rename_a_mirror]
+    "event",
+    [release_a_group, release_with_a_full_disk, miss_a_release, lose_the_store, rename_a_mirror],
 )
 def test_the_refusal_outlasts_a_purge_and_a_reinstallation(
     machine: Machine, event: Callable[[Machine], None]
@@ -239,7 +244,29 @@ def test_the_refusal_outlasts_a_purge_and_a_reinstallation(
     assert (machine.install(OLD).returncode, machine.version) == (0, OLD)
 
 
-@pytest.mark.parametrize("event", [hold_the_vote, become_a_witness, lose_the_store])
+@pytest.mark.parametrize("event", [miss_a_release, lose_the_store])
+def test_a_removal_that_cannot_record_the_refusal_changes_nothing(
+    machine: Machine, event: Callable[[Machine], None], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    event(machine)
+    shutil.rmtree(machine.state)
+    machine.state.touch()  # not even root can write below a file
+    done = machine.dpkg("--purge", "clusterctl")
+    assert (done.returncode, machine.version) == (1, NEW)
+    assert f"cannot write {machine.state}/" in done.stderr
+    assert (machine.install(OLD).returncode, machine.version) == (1, NEW)
+    monkeypatch.setenv("CLUSTERCTL_SKIP_STORE_CHECK", "1")
+    assert machine.dpkg("--purge", "clusterctl").returncode == 0
+
+
+def test_the_refusal_outlasts_a_purge_without_a_state_directory(machine: Machine) -> None:
+    miss_a_release(machine)
+    shutil.rmtree(machine.state)
+    assert machine.dpkg("--purge", "clusterctl").returncode == 0
+    assert "clusterctl-refuses-this-downgrade" in machine.install(OLD).stderr
+
+
+@pytest.mark.parametrize("event", [hold_the_vote, become_a_witness, protect_the_store])
 def test_a_purge_ends_the_refusal_if_it_ends_the_obstacle(
     machine: Machine, event: Callable[[Machine], None]
 ) -> None:
