@@ -202,7 +202,8 @@ def uninstall(walk: Walk) -> None:
         left = servers.run(name, "sh", "-c", "ls -d /opt/clusterctl /etc/clusterctl", check=False)
         assert left.stdout == ""
         assert pid_of(servers, name, "reconciler|etcd --") == ""
-    # The first server could still ask the store for released groups; the last one could not.
+    # Only n1 could ask the store for released groups: n2 had lost the quorum, and n3 had left.
     refusals = "dpkg-divert --list clusterctl-no-downgrade"
     assert walk.on("n1", refusals) == ""
-    assert "clusterctl-refuses-this-downgrade" in walk.on("n3", refusals)
+    for name in ("n2", "n3"):
+        assert "clusterctl-refuses-this-downgrade" in walk.on(name, refusals)
