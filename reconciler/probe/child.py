@@ -15,7 +15,8 @@ from typing import NoReturn
 
 from reconciler.probe.answer import Answer, unknown
 
-_stuck: dict[Hashable, tuple[int, float]] = {}
+_stuck: dict[int, tuple[Hashable, float]] = {}
+"""The target and start time of each killed child that is not reaped yet, by PID."""
 
 
 class NoAnswer(Exception):
@@ -34,11 +35,12 @@ async def answer_of(what: Hashable, work: Callable[[], Answer], timeout_s: float
 
     `what` names the target, such as a disk, on which the child may hang.
     """
-    if what in _stuck:
-        pid, since = _stuck[what]
-        if not _is_over(pid):
+    # Reap the children of all targets, because a target may never be probed again.
+    for pid, (target, since) in tuple(_stuck.items()):
+        if _is_over(pid):
+            del _stuck[pid]
+        elif target == what:
             raise NoAnswer(time.monotonic() - since)
-        del _stuck[what]
     began = time.monotonic()
     result, pid = _fork(work)
     said = bytearray()
@@ -54,8 +56,16 @@ async def answer_of(what: Hashable, work: Callable[[], Answer], timeout_s: float
         os.close(result)
         with suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)
-        if not await _reaped(pid):
-            _stuck[what] = (pid, began)
+        is_reaped = False
+        try:
+            is_reaped = await _reaped(pid)
+        except asyncio.CancelledError:
+            # Finish the wait: a child that is merely exiting must not count as stuck.
+            is_reaped = await _reaped(pid)
+            raise
+        finally:
+            if not is_reaped:
+                _stuck[pid] = (what, began)
     if not said:
         return unknown("the probe's child process was killed")
     answer: Answer = json.loads(said)

@@ -102,8 +102,16 @@ def _read(result: int, said: bytearray, ended: "asyncio.Future[None]") -> None:
 async def _reap(pid: int) -> None:
     """Wait for the supervisor to finish its cleanup, and kill it if that takes too long."""
     deadline = time.monotonic() + KILL_LIMIT_S + 2.0
+    try:
+        await _wait_for_exit(pid, deadline)
+    except asyncio.CancelledError:
+        await _wait_for_exit(pid, deadline)  # otherwise it would stay a zombie
+        raise
+
+
+async def _wait_for_exit(pid: int, kill_at: float) -> None:
     while os.waitpid(pid, os.WNOHANG) == (0, 0):  # noqa: ASYNC222 - it does not block
-        if time.monotonic() > deadline:
+        if time.monotonic() > kill_at:
             os.kill(pid, signal.SIGKILL)
         await asyncio.sleep(0.002)
 
