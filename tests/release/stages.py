@@ -144,7 +144,7 @@ STAGES = (
     ),
     Stage(
         "ageing",
-        "Resource use levels off in a simulated year.",
+        "Resource use stays within its tolerances in a simulated year.",
         _make("ageing", "--minutes 60"),
         hours=6.0,
     ),
