@@ -36,10 +36,11 @@ async def answer_of(what: Hashable, work: Callable[[], Answer], timeout_s: float
     `what` names the target, such as a disk, on which the child may hang.
     """
     # Reap the children of all targets, because a target may never be probed again.
-    for pid, (target, since) in tuple(_stuck.items()):
+    for pid in tuple(_stuck):
         if _is_over(pid):
             del _stuck[pid]
-        elif target == what:
+    for target, since in _stuck.values():
+        if target == what:
             raise NoAnswer(time.monotonic() - since)
     began = time.monotonic()
     result, pid = _fork(work)
@@ -56,16 +57,7 @@ async def answer_of(what: Hashable, work: Callable[[], Answer], timeout_s: float
         os.close(result)
         with suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)
-        is_reaped = False
-        try:
-            is_reaped = await _reaped(pid)
-        except asyncio.CancelledError:
-            # Finish the wait: a child that is merely exiting must not count as stuck.
-            is_reaped = await _reaped(pid)
-            raise
-        finally:
-            if not is_reaped:
-                _stuck[pid] = (what, began)
+        await _reap(pid, what, began)
     if not said:
         return unknown("the probe's child process was killed")
     answer: Answer = json.loads(said)
@@ -80,16 +72,23 @@ def _read(result: int, said: bytearray, ended: "asyncio.Future[None]") -> None:
         ended.set_result(None)
 
 
-async def _reaped(pid: int) -> bool:
-    """Wait briefly for a killed child, and return whether it has exited.
+async def _reap(pid: int, what: Hashable, began: float) -> None:
+    """Wait briefly for a killed child, and record it as stuck if it has not exited.
 
     A killed child exits unless it is blocked on a disk.
     """
+    cancelled: asyncio.CancelledError | None = None
     for _ in range(20):
         if _is_over(pid):
-            return True
-        await asyncio.sleep(0.005)
-    return False
+            break
+        try:
+            await asyncio.sleep(0.005)
+        except asyncio.CancelledError as error:
+            cancelled = error  # deferred, or the child would stay a zombie
+    else:
+        _stuck[pid] = (what, began)
+    if cancelled is not None:
+        raise cancelled
 
 
 def _is_over(pid: int) -> bool:

@@ -102,18 +102,16 @@ def _read(result: int, said: bytearray, ended: "asyncio.Future[None]") -> None:
 async def _reap(pid: int) -> None:
     """Wait for the supervisor to finish its cleanup, and kill it if that takes too long."""
     deadline = time.monotonic() + KILL_LIMIT_S + 2.0
-    try:
-        await _wait_for_exit(pid, deadline)
-    except asyncio.CancelledError:
-        await _wait_for_exit(pid, deadline)  # otherwise it would stay a zombie
-        raise
-
-
-async def _wait_for_exit(pid: int, kill_at: float) -> None:
+    cancelled: asyncio.CancelledError | None = None
     while os.waitpid(pid, os.WNOHANG) == (0, 0):  # noqa: ASYNC222 - it does not block
-        if time.monotonic() > kill_at:
+        if time.monotonic() > deadline:
             os.kill(pid, signal.SIGKILL)
-        await asyncio.sleep(0.002)
+        try:
+            await asyncio.sleep(0.002)
+        except asyncio.CancelledError as error:
+            cancelled = error  # deferred, or the supervisor would stay a zombie
+    if cancelled is not None:
+        raise cancelled
 
 
 def _fork_holder(settings: Mapping[str, Any], limit_s: float) -> tuple[int, int, int]:

@@ -41,9 +41,18 @@ def slow(monkeypatch):
     return SlowExit(monkeypatch)
 
 
-async def test_a_command_cancelled_during_cleanup(slow):
-    task = asyncio.create_task(command.probe({"command": ["/bin/true"]}, 60))
+@pytest.mark.parametrize(
+    "probe",
+    [
+        pytest.param(lambda: command.probe({"command": ["/bin/true"]}, 60), id="command"),
+        pytest.param(lambda: child.answer_of("disk", dict, 60), id="child"),
+    ],
+)
+async def test_a_probe_cancelled_twice_during_cleanup(slow, probe):
+    task = asyncio.create_task(probe())
     await slow.polled.wait()
+    task.cancel()
+    await asyncio.sleep(0)
     task.cancel()
     slow.finish()
     with pytest.raises(asyncio.CancelledError):
