@@ -12,7 +12,6 @@ import struct
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
-from functools import lru_cache
 from typing import Self
 
 from reconciler.pulse.rtnetlink import (
@@ -80,6 +79,7 @@ class RouteSocket:
         self._socket.settimeout(timeout_s)
         self._socket.bind((0, 0))
         self._sequence = int.from_bytes(os.urandom(3), "big")
+        self._parsed: dict[bytes, KernelAddress | None] = {}
 
     def __enter__(self) -> Self:
         return self
@@ -92,11 +92,11 @@ class RouteSocket:
 
     def addresses(self) -> tuple[KernelAddress, ...]:
         body = ADDRESS.pack(socket.AF_UNSPEC, 0, 0, 0, 0)
-        return tuple(
-            found
-            for kind, payload in self._dump(GETADDR, body)
-            if kind == NEWADDR and (found := _parse_address(payload)) is not None
-        )
+        payloads = [payload for kind, payload in self._dump(GETADDR, body) if kind == NEWADDR]
+        # The same addresses are listed every second. Only the last listing is cached, because a
+        # payload contains timestamps and never recurs after its address was removed.
+        self._parsed = {one: self._parsed.get(one) or _parse_address(one) for one in payloads}
+        return tuple(found for one in payloads if (found := self._parsed[one]) is not None)
 
     def links(self) -> tuple[Link, ...]:
         body = _LINK.pack(socket.AF_UNSPEC, 0, 0, 0, 0)
@@ -202,7 +202,6 @@ def _messages(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
         data = data[(length + 3) & ~3 :]
 
 
-@lru_cache(maxsize=4096)  # the same addresses are listed every second
 def _parse_address(payload: bytes) -> KernelAddress | None:
     family, prefix, _, scope, index = ADDRESS.unpack_from(payload)
     if family not in (socket.AF_INET, socket.AF_INET6):

@@ -1,12 +1,14 @@
 """Answers of the kernel's routing socket, byte by byte."""
 
 import errno
+import socket
 import struct
 from typing import Any
 
 import pytest
 
 from reconciler.adapters.linux.netlink import NEWLINK, RouteSocket
+from reconciler.pulse.rtnetlink import ADDRESS, IFA_LOCAL, NEWADDR
 
 DONE, INTERRUPTED = 3, 0x10
 
@@ -52,3 +54,20 @@ def test_a_list_that_ends_in_an_error_is_none() -> None:
     with pytest.raises(OSError) as caught:  # noqa: PT011 - the number is what counts
         asking((0, errno.ENOMEM)).links()
     assert caught.value.errno == errno.ENOMEM
+
+
+def test_only_the_addresses_of_the_last_listing_are_cached(monkeypatch: pytest.MonkeyPatch) -> None:
+    route = asking()
+    header = ADDRESS.pack(socket.AF_INET, 8, 0, 0, 1) + struct.pack("=HH", 8, IFA_LOCAL)
+
+    def listing(*hosts: int) -> Any:
+        dump = [(NEWADDR, header + bytes([127, 0, 0, host])) for host in hosts]
+        monkeypatch.setattr(route, "_dump", lambda *_: dump)
+        return route.addresses()
+
+    kept, removed = listing(1, 2)
+    assert [one.address for one in listing(3, 1)] == ["127.0.0.3", "127.0.0.1"]
+    again = listing(1, 2)
+    assert again == (kept, removed)
+    assert again[0] is kept
+    assert again[1] is not removed
