@@ -1,13 +1,13 @@
 """What 500 monitors at 10 s cost on one server: a web server and PostgreSQL with SCRAM logins."""
 
 import json
-import sys
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 from clusterctl.lab.demo.story import Lab
+from clusterctl.lab.plan import LabError
 from tests.benchmarks import idle, machine, place
 from tests.support.monitors.watch import document
 
@@ -55,10 +55,11 @@ def measure(seconds: float) -> Iterator[dict[str, Any]]:
             machine.busy_percent(SETTLE_S)
             parts = idle._processes(lab, OWNER)
             costs = machine.cost_of(parts, seconds)
-            results = _results(lab)
-            if results != {"ok": sum(mix.values())}:  # the cost of failed probes is no measure
-                print(json.dumps({"benchmark": name, "failed": results}), file=sys.stderr)
-                return
+            samples = _samples(lab)
+            if skipped := sum(count_skipped(samples[kind], count) for kind, count in mix.items()):
+                because = f"Probes timed out in their queue, at a load of {machine.load()}."
+                yield {"benchmark": f"{name}-skipped", "value": skipped, "because": because}
+                continue  # the cost would be that of fewer monitors
             probes = [cost for pid, cost in costs.items() if parts[pid] == "probe"]
             agent = sum(cost.cpu for pid, cost in costs.items() if parts[pid] == "agent")
             cpu, memory = sum(cost.cpu for cost in probes), sum(cost.rss for cost in probes)
@@ -67,6 +68,24 @@ def measure(seconds: float) -> Iterator[dict[str, Any]]:
             yield {"benchmark": f"{name}-memory", "value": round(memory, 1)}
 
 
-def _results(lab: Lab) -> Counter[str]:
-    monitors = json.loads(lab.clusterctl("get", "monitors", "-o", "json"))
-    return Counter(one["status"]["servers"][OWNER]["result"] for one in monitors)
+def count_skipped(samples: list[dict[str, Any]], expected: int) -> int:
+    """Count the probes that timed out in their service's queue, as they do on a slow machine.
+
+    Raises `LabError` with the reasons if any other probe did not succeed, or if none did.
+    """
+    others = [one for one in samples if one["result"] != "ok"]
+    ok = len(samples) - len(others)
+    skipped = sum(one["reason"].startswith("not probed") for one in others)
+    if not ok or ok + skipped != expected:
+        reasons = Counter(f"{one['result']}: {one['reason']}" for one in others)
+        raise LabError(f"{ok} of {expected} monitors are ok: {dict(reasons)}")
+    return skipped
+
+
+def _samples(lab: Lab) -> dict[str, list[dict[str, Any]]]:
+    """Return the latest sample of each monitor that has one, by the monitor's type."""
+    found = defaultdict(list)
+    for one in json.loads(lab.clusterctl("get", "monitors", "-o", "json")):
+        if sample := one["status"]["servers"].get(OWNER):
+            found[one["spec"]["type"]].append(sample)
+    return found

@@ -7,10 +7,12 @@ from pathlib import Path
 import pytest
 
 from clusterctl.lab.demo.story import Outage
+from clusterctl.lab.plan import LabError
 from reconciler.decide.records import EventRecord
 from tests.benchmarks import faults, growth, kept, many_peers, page, pair, report, soak, stalls
 from tests.benchmarks.__main__ import ALL, main
 from tests.benchmarks.machine import Machine
+from tests.benchmarks.monitors import count_skipped
 from tests.support.lab.lab_under_test import missing
 
 
@@ -91,6 +93,18 @@ def test_the_store_is_writable_at_the_first_commit_after_the_successful_fence() 
         )
     ]
     assert pair.writable_ms(events) == 500
+
+
+def test_skipped_probes_miss_a_goal_and_failed_probes_fail_the_run() -> None:
+    ok = {"result": "ok", "reason": ""}
+    skipped = {"result": "misconfigured", "reason": "not probed: other monitors kept it busy"}
+    failed = {"result": "misconfigured", "reason": "no such database"}
+    assert count_skipped([ok, ok], 2) == 0
+    assert count_skipped([ok, skipped], 2) == 1
+    assert report.missed(runs_of({"monitors-skipped": 1})) == ["monitors-skipped"]
+    for samples, message in (([ok, failed], "no such"), ([ok], "1 of 2"), ([skipped] * 2, "0 of")):
+        with pytest.raises(LabError, match=message):
+            count_skipped(samples, 2)
 
 
 def test_one_suspicion_fails_the_soak() -> None:
