@@ -25,6 +25,7 @@ REVISIONS_FILL_IN = 20
 RULES: dict[str, Rule] = {
     "started": Unchanged(),
     "processes": Level(2),  # a sample may meet a monitor's probe
+    "zombies": Level(0, fills_in=20),  # a few samples in a row may each meet a probe that exits
     "descriptors": Level(2),
     # A client connects to a further member when a request is slow, and stays connected.
     **{f"descriptors: {server} etcd": Level(8) for server in SERVERS},

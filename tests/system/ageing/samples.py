@@ -73,6 +73,7 @@ def _processes(server: str, proc: Path) -> Sample:
         except (FileNotFoundError, ProcessLookupError):
             continue  # it has just ended
         found[f"processes: {server}"] += 1  # with those of workloads, and zombies
+        found[f"zombies: {server}"] += status["State"].split()[0] == "Z"
         if program not in LASTING[server] or "RssAnon" not in status:
             continue
         subject = f"{server} {program}"
