@@ -7,6 +7,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 
+from reconciler.procfs import ProcPath, process_directories
+
 
 def being_written(folder: Path, names: Iterable[str]) -> Iterator[str]:
     """Yield the files that a process has open for writing.
@@ -50,16 +52,16 @@ def _written_by_processes(names: Mapping[str, str]) -> Iterator[str]:
 
     Paths are compared, because accessing the open file itself may hang on a dead mount.
     """
-    for process in (one for one in Path("/proc").iterdir() if one.name.isdecimal()):
+    for process in process_directories():
         with suppress(OSError):  # it has ended, or is another user's
             for link in (process / "fd").iterdir():
                 with suppress(OSError):
-                    name = names.get(str(link.readlink()))
+                    name = names.get(link.readlink())
                     if name and _may_write(process / "fdinfo" / link.name):
                         yield name
 
 
-def _may_write(fdinfo: Path) -> bool:
+def _may_write(fdinfo: ProcPath) -> bool:
     flags = fdinfo.read_text().partition("flags:")[2].split()
     return not flags or int(flags[0], 8) & os.O_ACCMODE != os.O_RDONLY
 

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import os
 import zlib
 from contextlib import suppress
 from pathlib import Path
@@ -20,10 +21,12 @@ def write(state_directory: Path, name: str, wall: float, summary: str, whole: st
     """
     folder = state_directory / _FOLDER
     folder.mkdir(mode=0o700, exist_ok=True)
-    for old in sorted(folder.iterdir())[: 1 - KEPT]:
-        old.unlink(missing_ok=True)
+    # No `Path` for these names: it interns them, and Python 3.12 never frees an interned string.
+    for old in sorted(os.listdir(folder))[: 1 - KEPT]:  # noqa: PTH208
+        with suppress(FileNotFoundError):
+            os.unlink(f"{folder}/{old}")  # noqa: PTH108
     packed = base64.b64encode(zlib.compress(whole.encode())).decode()
-    replace_file(folder / name, f"{json.dumps([wall, summary])}\n{packed}")
+    replace_file(f"{folder}/{name}", f"{json.dumps([wall, summary])}\n{packed}")
 
 
 def read(state_directory: Path, name: str) -> list[Line]:

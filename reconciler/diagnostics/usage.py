@@ -8,9 +8,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from reconciler.procfs import PROC, process_directories
 from reconciler.runner import record as records
-
-PROC = Path("/proc")
 
 
 class _Process(NamedTuple):
@@ -75,10 +74,10 @@ class Meter:
 
 
 def _processes() -> Iterator[tuple[int, _Process]]:
-    for place in PROC.glob("[0-9]*"):
+    for place in process_directories():
         with suppress(OSError, IndexError):  # it has ended meanwhile
             fields = (place / "stat").read_bytes().rpartition(b")")[2].split()
-            cgroups = (place / "cgroup").read_text(errors="replace").replace("\n", "/").split("/")
+            cgroups = (place / "cgroup").read_text().replace("\n", "/").split("/")
             ticks = sum(map(int, fields[11:15]))
             yield int(place.name), _Process(int(fields[1]), ticks, int(fields[21]), cgroups)
 

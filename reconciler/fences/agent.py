@@ -18,6 +18,7 @@ from reconciler.fences._secret import PasswordSource
 from reconciler.plugin import FenceType, type_field
 from reconciler.ports.clock import Clock
 from reconciler.ports.power import FenceError, PowerOffReport, PowerState, SelfTest, Wanted, always
+from reconciler.procfs import process_directories
 from reconciler.runner.tree import below, signal_all
 from specs.declaration import live_field
 from specs.scalars import Duration
@@ -485,11 +486,10 @@ def _kill_tree(process: asyncio.subprocess.Process, mark: str) -> None:
 
 def _marked(mark: bytes) -> set[int]:
     found = set()
-    for entry in Path("/proc").iterdir():
-        if entry.name.isdigit():
-            with contextlib.suppress(OSError):  # the process ended meanwhile
-                if mark in (entry / "environ").read_bytes().split(b"\0"):
-                    found.add(int(entry.name))
+    for entry in process_directories():
+        with contextlib.suppress(OSError):  # the process ended meanwhile
+            if mark in (entry / "environ").read_bytes().split(b"\0"):
+                found.add(int(entry.name))
     return found
 
 

@@ -3,10 +3,10 @@
 import os
 import shutil
 from contextlib import suppress
-from pathlib import Path
 
 from reconciler.ports.processes import ENGINES, REMOTE_ENGINE
 from reconciler.ports.units import UnitClaim
+from reconciler.procfs import PROC, ProcPath
 from reconciler.pulse.family import descendants
 from reconciler.runner import cgroup
 from reconciler.runner.record import Record, is_alive
@@ -23,7 +23,7 @@ def clients_of(held: Record | UnitClaim) -> tuple[tuple[str, ...], ...]:
     """
     found = []
     for pid in sorted(_processes(held)):
-        entry = Path(f"/proc/{pid}")
+        entry = PROC / str(pid)
         with suppress(OSError):  # it has ended meanwhile
             program = (entry / "comm").read_bytes().decode(errors="replace").strip()
             if program in ENGINES and _is_ours(entry, program):
@@ -44,11 +44,11 @@ def _processes(held: Record | UnitClaim) -> set[int]:
     return set()
 
 
-def _is_ours(entry: Path, program: str) -> bool:
+def _is_ours(entry: ProcPath, program: str) -> bool:
     variables = dict(word.partition("=")[::2] for word in _words(entry / "environ"))
     is_rootless = program == "podman" and entry.stat().st_uid != os.geteuid()
     return not is_rootless and not any(map(variables.get, REMOTE_ENGINE))
 
 
-def _words(path: Path) -> list[str]:
+def _words(path: ProcPath) -> list[str]:
     return [word.decode(errors="replace") for word in path.read_bytes().split(b"\0")[:-1]]

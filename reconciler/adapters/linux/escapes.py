@@ -9,9 +9,9 @@ import time
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from pathlib import Path
 
 from reconciler.ports.processes import FoundProcess
+from reconciler.procfs import process_directories
 from reconciler.pulse.family import members, stat_fields
 from reconciler.runner.record import Record, is_alive
 
@@ -47,7 +47,7 @@ def escaped(records: Sequence[Record]) -> dict[str, list[FoundProcess]]:
     """Return each supervisor's topmost descendants that are outside its cgroup."""
     children: dict[int, list[FoundProcess]] = defaultdict(list)
     with suppress(OSError):
-        for entry in Path("/proc").glob("[0-9]*") if records else ():
+        for entry in process_directories() if records else ():
             fields = stat_fields(int(entry.name))
             if len(fields) > 19 and fields[0] not in "ZX":
                 children[int(fields[1])].append(FoundProcess(int(entry.name), int(fields[19])))

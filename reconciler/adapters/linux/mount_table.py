@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from reconciler.ports.volumes import Mounted
+from reconciler.procfs import PROC, ProcPath, process_directories
 
 TABLE = "/proc/self/mountinfo"
 MAX_PREFIX_WORDS = 5
@@ -63,13 +64,12 @@ def of(device: str) -> tuple[Mounted, ...]:
 def under_way(directory: str) -> bool:
     """Return whether a `mount` for the directory is still running, and may succeed later."""
     wanted = os.fsencode(os.path.normpath(directory))
-    for entry in Path("/proc").iterdir():
-        if entry.name.isdigit():
-            with suppress(OSError):  # the process ended meanwhile
-                words = (entry / "cmdline").read_bytes().split(b"\0")
-                programs = [word.rpartition(b"/")[2] for word in words[:MAX_PREFIX_WORDS]]
-                if b"mount" in programs and wanted in words:
-                    return True
+    for entry in process_directories():
+        with suppress(OSError):  # the process ended meanwhile
+            words = (entry / "cmdline").read_bytes().split(b"\0")
+            programs = [word.rpartition(b"/")[2] for word in words[:MAX_PREFIX_WORDS]]
+            if b"mount" in programs and wanted in words:
+                return True
     return False
 
 
@@ -149,8 +149,8 @@ def users(directory: str) -> Iterator[int]:
     """
     below = os.path.normpath(directory) + "/"
     space = _space("self")
-    for entry in Path("/proc").iterdir():
-        if entry.name.isdigit() and int(entry.name) not in (1, os.getpid()):
+    for entry in process_directories():
+        if int(entry.name) not in (1, os.getpid()):
             with suppress(OSError):
                 links = [entry / "cwd", entry / "root", entry / "exe", *(entry / "fd").iterdir()]
                 found = [link for link in links if f"{_target(link)}/".startswith(below)]
@@ -165,25 +165,25 @@ def users(directory: str) -> Iterator[int]:
                 yield int(entry.name)
 
 
-def _mapped(entry: Path, below: str) -> set[str]:
+def _mapped(entry: ProcPath, below: str) -> set[str]:
     """Return the devices, such as "08:10", of files below a directory that a process has mapped."""
-    lines = (entry / "maps").read_text(errors="replace").splitlines()
+    lines = (entry / "maps").read_text().splitlines()
     return {line.split()[3] for line in lines if f" {below}" in line}
 
 
 def _space(pid: str) -> int:
-    return Path(f"/proc/{pid}/ns/mnt").stat().st_ino
+    return (PROC / pid / "ns/mnt").stat().st_ino
 
 
-def _is_on(link: Path, number: int) -> bool:
+def _is_on(link: ProcPath, number: int) -> bool:
     try:
         return link.stat().st_dev == number
     except OSError:
         return False
 
 
-def _target(link: Path) -> str:
+def _target(link: ProcPath) -> str:
     try:
-        return str(link.readlink())
+        return link.readlink()
     except OSError:
         return ""

@@ -28,6 +28,7 @@ from reconciler.decide.servers.other_managers import (
     unit_item,
 )
 from reconciler.ports.host import HostError
+from reconciler.procfs import PROC
 from specs.program import DEFAULT_PATH
 
 if TYPE_CHECKING:
@@ -119,7 +120,7 @@ def _processes() -> dict[str, list[str]]:
 def _is_local_daemon(manager: str, pid: str, program: str) -> bool:
     """Any user can give a program such a name, which must not keep a group from failing over."""
     for kind in ("net", "user"):
-        if Path(f"/proc/{pid}/ns/{kind}").readlink() != Path(f"/proc/self/ns/{kind}").readlink():
+        if (PROC / pid / "ns" / kind).readlink() != (PROC / "self/ns" / kind).readlink():
             return False
     if not is_daemon_command(manager, _read(f"/proc/{pid}/cmdline").split("\0")):
         return False
@@ -228,15 +229,16 @@ def _keepalived(pids: list[str]) -> tuple[dict[str, bool], str]:
     """Read the file of each process, which may be in a container that uses this network."""
     files: dict[tuple[str, str], None] = {}
     for pid in pids:
-        process = Path("/proc", pid)
+        process = PROC / pid
         with suppress(FileNotFoundError, ProcessLookupError):  # it was forked for a script
-            words = _read(f"{process}/cmdline")
+            words = _read(f"{process.path}/cmdline")
             options = set(words.split("\0"))
             if not words or (options & {"-C", "--check"} and not options & {"-P", "--vrrp"}):
                 continue
-            is_ours = (process / "ns/mnt").readlink() == Path("/proc/self/ns/mnt").readlink()
-            root = "" if is_ours else f"{process}/root"
-            named = [str((process / "cwd").readlink() / p) for p in _FILE_OPTION.findall(words)]
+            is_ours = (process / "ns/mnt").readlink() == (PROC / "self/ns/mnt").readlink()
+            root = "" if is_ours else f"{process.path}/root"
+            cwd = process / "cwd"
+            named = [str(Path(cwd.readlink(), one)) for one in _FILE_OPTION.findall(words)]
             usual = [path for path in KEEPALIVED_CONFS if Path(root + path).exists()]
             files[(named or usual or KEEPALIVED_CONFS)[0], root] = None
     found = [keepalived_items(path, root) for path, root in files]

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import pwd
 import shutil
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -19,6 +20,7 @@ from reconciler.ports.domains import Domains
 from reconciler.ports.host import HostError
 from reconciler.ports.processes import Footprint, FoundProcess
 from reconciler.ports.units import Units
+from reconciler.procfs import PROC, ProcPath, process_directories
 from reconciler.pulse.family import descendants, stat_fields
 from reconciler.runner import cgroup
 from reconciler.runner.record import TOKEN_VARIABLE, Record
@@ -34,7 +36,7 @@ The search is frequent, and takes many system calls.
 """
 _MARKS = (f"{TOKEN_VARIABLE}=".encode(), b"CLUSTER_EPOCH=")
 _COMM_BYTES = 15
-_Table = dict[bytes, list[tuple[Path, list[bytes]]]]
+_Table = dict[bytes, list[tuple[ProcPath, list[bytes]]]]
 """Processes and their arguments, by the base name of the last argument."""
 
 
@@ -303,7 +305,7 @@ def identify(pid: int, cwd: str = "") -> FoundProcess | None:
 
 def _table() -> _Table:
     found: _Table = {}
-    for entry in Path("/proc").glob("[0-9]*"):
+    for entry in process_directories():
         with suppress(OSError):  # it has ended meanwhile
             if words := (entry / "cmdline").read_bytes().split(b"\0")[:-1]:
                 found.setdefault(words[-1].rpartition(b"/")[2], []).append((entry, words))
@@ -311,16 +313,16 @@ def _table() -> _Table:
 
 
 def _running(
-    command: Sequence[str], listed: list[tuple[Path, list[bytes]]]
+    command: Sequence[str], listed: list[tuple[ProcPath, list[bytes]]]
 ) -> Iterator[FoundProcess]:
     program, arguments = command[0], [os.fsencode(word) for word in command[1:]]
-    name, own = os.fsencode(Path(program).name), _namespaces(Path("/proc/self"))
+    name, own = os.fsencode(Path(program).name), _namespaces(PROC / "self")
     for entry, words in listed:
         with suppress(OSError):  # it has ended meanwhile
             at = len(words) - len(command)
             if at < 0 or words[at + 1 :] != arguments or words[at].rpartition(b"/")[2] != name:
                 continue
-            cwd = (entry / "cwd").readlink()
+            cwd = Path((entry / "cwd").readlink())
             called = os.fsdecode(words[at])
             if "/" in called and program.startswith("/") and not (cwd / called).samefile(program):
                 continue
@@ -334,15 +336,15 @@ def _running(
                 yield replace(found, user=_user(entry), environment=environment)
 
 
-def _user(entry: Path) -> tuple[str, ...]:
+def _user(entry: ProcPath) -> tuple[str, ...]:
     number = str(entry.stat().st_uid)
     try:
-        return number, entry.owner()
+        return number, pwd.getpwuid(int(number)).pw_name
     except KeyError:
         return (number,)
 
 
-def _interprets(entry: Path, name: bytes, first: bytes, script: Path) -> bool:
+def _interprets(entry: ProcPath, name: bytes, first: bytes, script: Path) -> bool:
     """Return whether the process executes the script, unlike an editor that only has it open."""
     if (entry / "comm").read_bytes().rstrip(b"\n") == name[:_COMM_BYTES]:
         return True
@@ -354,7 +356,7 @@ def _interprets(entry: Path, name: bytes, first: bytes, script: Path) -> bool:
     return line.startswith(b"#!") and first.rpartition(b"/")[2] in programs
 
 
-def _namespaces(entry: Path) -> tuple[Path, ...]:
+def _namespaces(entry: ProcPath) -> tuple[str, ...]:
     return tuple((entry / "ns" / kind).readlink() for kind in ("pid", "net"))
 
 
@@ -369,7 +371,7 @@ def _with_descendants(found: Sequence[FoundProcess]) -> list[FoundProcess]:
 
 def _family(known: Sequence[FoundProcess]) -> tuple[list[FoundProcess], list[FoundProcess]]:
     """Return the living processes with their descendants, and the topmost ones of them all."""
-    pids = (int(entry.name) for entry in Path("/proc").glob("[0-9]*"))
+    pids = (int(entry.name) for entry in process_directories())
     parents = {pid: int(fields[1]) for pid in pids if len(fields := stat_fields(pid)) > 1}
     below = _alive(known)
     while more := {pid for pid, parent in parents.items() if parent in below} - below:

@@ -8,6 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from reconciler.adapters.linux.atomic_file import is_there
+from reconciler.procfs import PROC, process_directories
 from reconciler.spare import MODULE, SparePaths, read_text
 
 STOP_TIMEOUT_S = 2.0
@@ -84,11 +85,11 @@ class SpareProcess:
 
     def _search(self) -> list[int]:
         """Return the pids of this server's spare, without the help of the lock file."""
-        found, network = [], Path("/proc/self/ns/net").readlink()
-        for process in (each for each in Path("/proc").iterdir() if each.name.isdecimal()):
+        found, network = [], (PROC / "self/ns/net").readlink()
+        for process in process_directories():
             with suppress(OSError):
                 # The name comes first: reading the command line of a hung process can block.
-                if not read_text(process / "comm").startswith("etcd"):
+                if not (process / "comm").read_text().startswith("etcd"):
                     continue
                 is_here = (process / "ns/net").readlink() == network  # labs share their paths
                 if is_here and str(self._paths.own("etcd.yaml")) in _words(int(process.name)):

@@ -10,9 +10,9 @@ import os
 import re
 from collections.abc import Collection
 from contextlib import suppress
-from pathlib import Path
 
 from reconciler.decide.servers.other_managers import script_item
+from reconciler.procfs import PROC, ProcPath, process_directories
 from reconciler.pulse.family import descendants, stat_fields
 
 _OF_RUNNER = re.compile(r"/clusterctl\.([^/\n]+)-[0-9a-f]{16}$", re.M)
@@ -26,11 +26,11 @@ def find(resource: str, instance: str, named: Collection[int]) -> list[int]:
 
     Without an `instance`, the environment does not count.
     """
-    own, spaces = Path("/proc/self"), _namespaces(Path("/proc/self"))
+    own, spaces = PROC / "self", _namespaces(PROC / "self")
     # The agent's own checks of the resource carry its name, too.
     ours, unit = {*descendants(os.getpid()), *_ancestors(os.getpid())}, _service(_cgroup(own))
     found = set()
-    for entry in Path("/proc").glob("[0-9]*"):
+    for entry in process_directories():
         with suppress(OSError):  # it has ended meanwhile
             pid, cgroup = int(entry.name), _cgroup(entry)
             runner, service = _OF_RUNNER.search(cgroup), _service(cgroup)
@@ -43,7 +43,7 @@ def find(resource: str, instance: str, named: Collection[int]) -> list[int]:
     return sorted(pid for pid in found if found.isdisjoint(_ancestors(pid)[1:]))
 
 
-def _is_marked(entry: Path, instance: str) -> bool:
+def _is_marked(entry: ProcPath, instance: str) -> bool:
     if stat_fields(int(entry.name))[4:5] != ["0"]:
         return False  # it has a controlling terminal
     words = os.fsdecode((entry / "environ").read_bytes()).split("\0")
@@ -56,8 +56,8 @@ def _is_marked(entry: Path, instance: str) -> bool:
     return is_telling and script_item(name) == script_item(instance)
 
 
-def _cgroup(entry: Path) -> str:
-    return (entry / "cgroup").read_text(errors="replace")
+def _cgroup(entry: ProcPath) -> str:
+    return (entry / "cgroup").read_text()
 
 
 def _service(cgroup: str) -> str:
@@ -65,7 +65,7 @@ def _service(cgroup: str) -> str:
     return found[1] if found else ""
 
 
-def _namespaces(entry: Path) -> tuple[Path, ...]:
+def _namespaces(entry: ProcPath) -> tuple[str, ...]:
     return tuple((entry / "ns" / kind).readlink() for kind in ("pid", "net"))
 
 
