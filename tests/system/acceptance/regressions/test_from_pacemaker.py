@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.lab.cut_over import ADDRESS, SERVERS, WAIT_S, Site, doctor, run, site_in
 from tests.support.lab.lab_under_test import eventually, in_process, needs_systemd_lab
-from tests.system.acceptance.cut_over import ADDRESS, SERVERS, WAIT_S, Site, doctor, run, site_in
 
 pytestmark = [
     *needs_systemd_lab,

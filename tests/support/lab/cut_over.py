@@ -7,8 +7,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.support.lab import visitor
 from tests.support.lab.lab_under_test import LabUnderTest, eventually, in_process
-from tests.system.acceptance.programs import visitor
 
 WAIT_S = 120.0
 SERVERS = ("n1", "n2")
@@ -113,9 +113,9 @@ class Site:
 
 
 @contextmanager
-def site_in(folder: Path) -> Iterator[Site]:
+def site_in(folder: Path, *options: str) -> Iterator[Site]:
     shown = [("status",), ("events",), ("doctor",)]
-    with LabUnderTest.running(folder / "lab", "--systemd", shown=shown) as lab:
+    with LabUnderTest.running(folder / "lab", "--systemd", *options, shown=shown) as lab:
         site = Site(lab)
         run("wait", "server/n1", "server/n2", "--for", "online", "--timeout", "90s")
         for server in SERVERS:
