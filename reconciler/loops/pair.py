@@ -82,6 +82,7 @@ class PairLoop:
         self._report: Report | None = None
         self._started_at, self._has_alerted = state.clock.now(), False
         self._writing: asyncio.Task[bool] | None = None
+        self._unannounced: tuple[str, Reason] | None = None  # a holder's ID, and its proof's event
         if self._memory and (orders := self._files.orders()):
             with suppress(ValueError):  # saved by another release; the store will replace them
                 self._use_orders(orders)
@@ -95,6 +96,7 @@ class PairLoop:
                 self._wake.clear()
                 self._setup.clear()
                 self._read_store()
+                self._announce_proof()
                 view = self._probes.with_hearing(self._view())
                 decision = decide_pair(view)
                 self._tell(view, decision)
@@ -285,6 +287,8 @@ class PairLoop:
         state, is_stored = self._state, False
         if (snapshot := state.snapshot()) is not None:
             writes = record_writes(snapshot, state.keys, vote, self._holder, always=always)
+            if self._holder and (reason := next((w.reason for w in writes if w.reason), None)):
+                self._unannounced = self._holder.id, reason
             with suppress(StoreError):  # the session loop reports that the store is unavailable
                 is_stored = bool(writes) and await self._commit(writes, common_schema(snapshot))
         if not is_stored:
@@ -307,10 +311,21 @@ class PairLoop:
             return False
         for put in puts:
             state.cache.apply_own(put.key, put.value, result.revision)
-        for write in writes:
-            self._announce(write.reason)
+        self._announce_proof()
         state.wake()
         return True
+
+    def _announce_proof(self) -> None:
+        """Emit the event of a fence's proof once the store has it, also if the reply was lost.
+
+        The proof is stored in the transaction that first names the holder.
+        """
+        if self._unannounced is None or (snapshot := self._state.snapshot()) is None:
+            return
+        (holder, reason), own = self._unannounced, snapshot.pair.get(snapshot.me)
+        if own is not None and own.record.holds == holder:
+            self._unannounced = None
+            self._announce(reason)
 
     def _announce(self, reason: Reason | None) -> None:
         if reason is not None:

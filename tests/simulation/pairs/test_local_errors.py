@@ -9,7 +9,8 @@ import pytest
 from reconciler.decide.pair.view import Histories, Records
 from reconciler.loops import pair as pair_loop
 from reconciler.loops.pair_fence import PairFence
-from tests.simulation.pairs.setup import PAIR, both_armed, runs_all
+from reconciler.ports.store import CommitResult, Indeterminate, Transaction
+from tests.simulation.pairs.setup import PAIR, both_armed, count, protected, runs_all
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.pair.faults import pair_of
 from tests.support.simulator.pair.ports import SimPairFiles, SimSpare
@@ -181,5 +182,35 @@ def test_a_holder_file_that_a_failed_retirement_removed_is_written_again(
         await asyncio.sleep(2.0)
         monkeypatch.undo()
         await until(cluster, lambda: pair_of(cluster).sides["n2"].spare_votes, "the spare votes")
+
+    passes(story)
+
+
+@pytest.mark.parametrize("lost", ["request", "reply"])
+def test_a_fence_is_announced_once_although_its_write_times_out(
+    monkeypatch: pytest.MonkeyPatch, lost: str
+) -> None:
+    """It is the first write to a store that is still electing its leader."""
+    timeouts: list[str] = []
+
+    async def story(cluster: SimCluster) -> None:
+        await both_armed(cluster)
+        state = cluster.agents["n2"].state
+        commit, keys = state.store.commit, {state.keys.vote("n2"), state.keys.fence("n1")}
+
+        async def times_out(transaction: Transaction, **options: Any) -> CommitResult:
+            if timeouts or {one.key for one in transaction.operations} != keys:
+                return await commit(transaction, **options)
+            if lost == "reply" and not (result := await commit(transaction, **options)).succeeded:
+                return result
+            timeouts.append(lost)
+            raise Indeterminate("timed out")
+
+        with monkeypatch.context() as patch:
+            patch.setattr(state.store, "commit", times_out)
+            cluster.freeze("n1")
+            await runs_all(cluster, "n2")
+            await protected(cluster)
+        assert (timeouts, count(cluster, "fence_confirmed")) == ([lost], 1)
 
     passes(story)
