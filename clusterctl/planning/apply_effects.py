@@ -49,8 +49,13 @@ def what_stays_down(
     if new is not None:
         found += awaited_choices(records, old, new).values()
     for name in sorted({group for ref in given if (group := _group_of(ref, proposal))}):
-        view = group_view(name, records)
-        if view.wanted == Wanted.OFFLINE and view.phase is Phase.OFFLINE:
+        view, owned = group_view(name, records), records.groups.get(name)
+        if owned is not None and owned.owner is None and owned.left_on:
+            found.append(
+                f"group/{name} stays released, and nothing changes on {owned.left_on}; "
+                f"next: clusterctl adopt {name} --dry-run"
+            )
+        elif view.wanted == Wanted.OFFLINE and view.phase is Phase.OFFLINE:
             why = "; ".join(view.reasons)
             found.append(
                 f"group/{name} stays stopped: {why}; next: clusterctl cluster start"

@@ -59,6 +59,15 @@ def test_what_an_operator_stopped_stays_stopped(cluster: FakeCluster) -> None:
     assert "next: clusterctl start group/web" in result.err
 
 
+def test_a_released_group_is_not_called_stopped(cluster: FakeCluster) -> None:
+    released = Ownership(group="web", epoch=5, wanted=Wanted.OFFLINE, left_on="n2")
+    cluster.online().put(KEYS.group("web"), released)
+    other = SPECS.replace("10.77.2.100/24", "10.77.2.101/24")
+    result = cluster.run("apply", "-f", cluster.file("other.yaml", other))
+    assert "stays released, and nothing changes on n2; next: clusterctl adopt web" in result.err
+    assert "stays stopped" not in result.err
+
+
 def test_the_next_try_is_shown_and_needs_nobody(cluster: FakeCluster) -> None:
     cluster.online()
     failed(cluster)
