@@ -4,41 +4,37 @@ The row `paf` of the acceptance tests has the ordinary faults. Here are those th
 allow or its columns lack: a second primary, a forced stop, and an election that could lose commits.
 """
 
-import json
 import shutil
 from collections.abc import Iterator
-from pathlib import Path
-from typing import Any
 
 import pytest
 
 from clusterctl.lab import power
 from tests.support.lab.groups import events
 from tests.support.lab.lab_under_test import (
-    SOURCE,
     LabUnderTest,
     clusterctl,
     eventually,
     in_process,
     needs_lab,
 )
+from tests.support.lab.paf import (
+    ADDRESS,
+    EXAMPLE,
+    PROGRAMS,
+    SERVERS,
+    WAIT_S,
+    all_can_take_over,
+    has_replicas,
+    instances,
+    needs_paf,
+    roles,
+    sql,
+)
 
-AGENT = Path("/usr/lib/ocf/resource.d/heartbeat/pgsqlms")
-PROGRAMS = Path("/usr/lib/postgresql/15/bin")
-pytestmark = [
-    *needs_lab,
-    pytest.mark.long,
-    pytest.mark.skipif(
-        not (AGENT.exists() and PROGRAMS.exists()),
-        reason="needs resource-agents-paf, postgresql-15",
-    ),
-]
+pytestmark = [*needs_lab, needs_paf, pytest.mark.long]
 
-EXAMPLE = SOURCE / "examples/26-postgres-replication"
-SERVERS = ("n1", "n2", "n3")
-ADDRESS = "10.77.2.127"
 DATA = "/run/pg/data"  # a lab's server loses it when it crashes
-WAIT_S = 120.0
 WRITER = f"""i=0; while [ ! -e /srv/enough ]; do i=$((i + 1))
 PGCONNECT_TIMEOUT=2 timeout -s KILL 10 {PROGRAMS}/psql -qh {ADDRESS} -U postgres \\
   -c "insert into t values ($i)" && echo $i >>/srv/acknowledged; sleep 0.2; done"""  # noqa: S608
@@ -63,17 +59,6 @@ def as_postgres(lab: LabUnderTest, server: str, *argv: str) -> None:
     lab.output(server, *user, "env", f"PGDATA={DATA}", *argv)
 
 
-def sql(lab: LabUnderTest, host: str, query: str) -> list[str]:
-    psql = (f"{PROGRAMS}/psql", "-h", host, "-U", "postgres", "-Atc", query)
-    return lab.run("client", "env", "PGCONNECT_TIMEOUT=2", *psql)[1].split()
-
-
-def roles(lab: LabUnderTest) -> str:
-    """Return one letter for each server: P for a primary, R for a replica, - for no answer."""
-    found = (sql(lab, name, "select pg_is_in_recovery()") for name in SERVERS)
-    return "".join({"f": "P", "t": "R"}[one[0]] if one else "-" for one in found)
-
-
 def acknowledged(lab: LabUnderTest) -> set[str]:
     return set((lab.directory / "shared/acknowledged").read_text().split())
 
@@ -82,11 +67,6 @@ def serves_all_writes(lab: LabUnderTest) -> None:
     before = len(acknowledged(lab))
     eventually(lambda: len(acknowledged(lab)) > before + 3, "commits are acknowledged", WAIT_S)
     assert acknowledged(lab) <= set(sql(lab, ADDRESS, "select i from t"))
-
-
-def has_replicas(lab: LabUnderTest, count: int) -> None:
-    query = "select application_name from pg_stat_replication where state = 'streaming'"
-    eventually(lambda: len(sql(lab, ADDRESS, query)) == count, "the replicas follow", WAIT_S)
 
 
 def start_example(lab: LabUnderTest) -> None:
@@ -105,18 +85,6 @@ def start_example(lab: LabUnderTest) -> None:
     sql(lab, ADDRESS, "create table t (i integer)")
     lab.output("client", "sh", "-c", 'setsid -f sh -c "$0" >/dev/null 2>&1 </dev/null', WRITER)
     serves_all_writes(lab)
-
-
-def instances() -> list[dict[str, Any]]:
-    found: list[dict[str, Any]] = json.loads(in_process("status", "-o", "json")[1])["groups"]
-    return list(found[0]["instances"])
-
-
-def all_can_take_over() -> None:
-    def is_so() -> bool:
-        return all(int(one["score"] or -1) >= 0 and not one["reason"] for one in instances())
-
-    eventually(is_so, "each instance is healthy and has a score", WAIT_S)
 
 
 def survives_a_promotion_by_hand(lab: LabUnderTest) -> None:
