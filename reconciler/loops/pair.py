@@ -287,8 +287,9 @@ class PairLoop:
         state, is_stored = self._state, False
         if (snapshot := state.snapshot()) is not None:
             writes = record_writes(snapshot, state.keys, vote, self._holder, always=always)
-            if self._holder and (reason := next((w.reason for w in writes if w.reason), None)):
-                self._unannounced = self._holder.id, reason
+            self._announce_proof()  # an earlier attempt may have been stored
+            reason = next((write.reason for write in writes if write.reason), None)
+            self._unannounced = (self._holder.id, reason) if self._holder and reason else None
             with suppress(StoreError):  # the session loop reports that the store is unavailable
                 is_stored = bool(writes) and await self._commit(writes, common_schema(snapshot))
         if not is_stored:
@@ -318,7 +319,7 @@ class PairLoop:
     def _announce_proof(self) -> None:
         """Emit the event of a fence's proof once the store has it, also if the reply was lost.
 
-        The proof is stored in the transaction that first names the holder.
+        The last attempt carried the proof, so it was stored if the store names the holder.
         """
         if self._unannounced is None or (snapshot := self._state.snapshot()) is None:
             return

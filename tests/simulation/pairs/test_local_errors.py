@@ -7,6 +7,7 @@ from typing import Any, NoReturn
 import pytest
 
 from reconciler.decide.pair.view import Histories, Records
+from reconciler.decide.records import OperationKind
 from reconciler.loops import pair as pair_loop
 from reconciler.loops.pair_fence import PairFence
 from reconciler.ports.store import CommitResult, Indeterminate, Transaction
@@ -212,5 +213,21 @@ def test_a_fence_is_announced_once_although_its_write_times_out(
             await runs_all(cluster, "n2")
             await protected(cluster)
         assert (timeouts, count(cluster, "fence_confirmed")) == ([lost], 1)
+
+    passes(story)
+
+
+def test_a_proof_that_its_executor_stored_first_is_not_announced_again() -> None:
+    """A fence that was ordered through the store also gives its executor the spare vote."""
+
+    async def story(cluster: SimCluster) -> None:
+        await both_armed(cluster)
+        cluster.hang_agent("n1")
+        cluster.operate(OperationKind.FENCE, "server/n1")
+        await runs_all(cluster, "n2", within_s=60.0)
+        own = cluster.agents["n2"].state
+        await until(cluster, lambda: own.snapshot().pair["n2"].record.holds, "n2 has the vote")
+        await asyncio.sleep(1.0)
+        assert count(cluster, "fence_confirmed") == 1
 
     passes(story)
