@@ -50,12 +50,14 @@ def what_stays_down(
         found += awaited_choices(records, old, new).values()
     for name in sorted({group for ref in given if (group := _group_of(ref, proposal))}):
         view, owned = group_view(name, records), records.groups.get(name)
-        if owned is not None and owned.owner is None and owned.left_on:
-            found.append(
-                f"group/{name} stays released, and nothing changes on {owned.left_on}; "
-                f"next: clusterctl adopt {name} --dry-run"
-            )
-        elif view.wanted == Wanted.OFFLINE and view.phase is Phase.OFFLINE:
+        if owned is not None and owned.left_on:
+            if not records.pending_operations(f"group/{name}"):  # one may end the release
+                found.append(
+                    f"group/{name} stays released on {owned.left_on}, and is not restarted; "
+                    f"next: clusterctl adopt {name} --dry-run"
+                )
+            continue
+        if view.wanted == Wanted.OFFLINE and view.phase is Phase.OFFLINE:
             why = "; ".join(view.reasons)
             found.append(
                 f"group/{name} stays stopped: {why}; next: clusterctl cluster start"

@@ -64,7 +64,7 @@ def test_a_released_group_is_not_called_stopped(cluster: FakeCluster) -> None:
     cluster.online().put(KEYS.group("web"), released)
     other = SPECS.replace("10.77.2.100/24", "10.77.2.101/24")
     result = cluster.run("apply", "-f", cluster.file("other.yaml", other))
-    assert "stays released, and nothing changes on n2; next: clusterctl adopt web" in result.err
+    assert "stays released on n2, and is not restarted; next: clusterctl adopt web" in result.err
     assert "stays stopped" not in result.err
 
 
