@@ -40,6 +40,7 @@ FENCES = ("fence_requested", "machine_reset")
 def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServingPair]:
     options = ("--servers", "2", "--systemd", "--stall-tolerance", str(TOLERANCE_S))
     with LabUnderTest.running(tmp_path_factory.mktemp("pair") / "lab", *options) as lab:
+        pair.change(lab, "cluster", pair={"fenceDelay": "10s"})  # n1 wins even on a slow machine
         pair.apply(lab, SPECS)
         yield ServingPair(lab)
 
@@ -83,10 +84,10 @@ def test_the_second_reboot_follows_the_first_at_once(unfenced: ServingPair) -> N
     """A script continues when the first server has booted, not when the pair is protected."""
     boots = unfenced.boots()
     for name in SERVERS:
-        last = unfenced.writes()[-1]
+        run = unfenced.serves_on(name).run
         unfenced.lab.run(name, "systemctl", "reboot")
         unfenced.wait_boot(name, boots)
-        assert last.server != name or unfenced.has_stopped_cleanly(last.run)
+        assert unfenced.has_stopped_cleanly(run)
     unfenced.serves_on(*SERVERS)
     assert unfenced.boots() == {name: boots[name] + 1 for name in SERVERS}
 
