@@ -82,6 +82,13 @@ class InstanceView:
     failures: tuple[Failure, ...] = ()
 
     @property
+    def is_down_after_failure(self) -> bool:
+        """Return whether it has failed and not recovered. Each retry starts and stops it."""
+        is_retrying = self.role in (Role.STARTING, Role.STOPPING, Role.STOPPED)
+        has_failed = any(one.kind != "lost" for one in self.failures)
+        return self.role is Role.FAILED or (is_retrying and has_failed)
+
+    @property
     def word(self) -> str:
         return f"{self.role} (outdated)" if self.outdated else str(self.role)
 

@@ -339,7 +339,7 @@ def _of_instances(view: GroupView, records: StoredRecords) -> list[Attention]:
         text = f"{' and '.join(primaries)} are primaries: demote or stop all but one by hand"
         found.append(Attention(Severity.CRITICAL, subject, text, f"clusterctl why {subject}"))
     own = next((one for one in troubled if one.server == view.owner), None)
-    if view.phase is Phase.ONLINE and own is not None and own.role is Role.FAILED:
+    if view.phase is Phase.ONLINE and own is not None and own.is_down_after_failure:
         text = f"does not serve: it runs on {own.server}, whose instance has failed"
         found.append(Attention(Severity.CRITICAL, subject, text, own.next_command))
     found += [

@@ -15,6 +15,7 @@ from clusterctl.web.series import Scrape
 from reconciler.decide.effective_specs import specs_of
 from reconciler.decide.records import (
     Cordon,
+    Failure,
     FenceOutcome,
     FenceRecord,
     GroupStatus,
@@ -430,6 +431,18 @@ def test_the_verdict_of_a_removed_instance_is_deleted() -> None:
 def test_a_group_whose_own_instance_has_failed_is_critical(db: FakeCluster) -> None:
     fail(db, "n1")
     assert ("critical", "does not serve: it runs on n1, whose instance has failed") in alarms(db)
+
+
+@pytest.mark.parametrize("phase", [Phase.STARTING, Phase.STOPPING])
+def test_it_stays_critical_during_each_retry(db: FakeCluster, phase: Phase) -> None:
+    critical = ("critical", "does not serve: it runs on n1, whose instance has failed")
+    failure = Failure(server="n1", epoch=1, reason="no data directory", at_wall=WALL)
+    db.put(KEYS.verdict("db@n1"), Verdict(group="db@n1", phase=phase, failures=(failure,)))
+    instance(db, "n1", "stopped", epoch=2, state="inactive", phase=phase)
+    assert roles(db)[0] == phase.value
+    assert critical in alarms(db)
+    instance(db, "n1", "primary", epoch=2)
+    assert critical not in alarms(db)
 
 
 def test_a_slow_promotion_is_named(db: FakeCluster) -> None:
