@@ -342,7 +342,13 @@ def _group_progress(
         return finish(snapshot, keys, stored, False, Advice(text, f"clusterctl why group/{name}"))
     release = snapshot.releases.get(name)
     if release is not None and release.record.epoch == record.epoch:
-        return finish(snapshot, keys, stored, False, release.record.cause)
+        cause = release.record.cause
+        if operation.to in (None, record.owner):
+            return finish(snapshot, keys, stored, False, cause)
+        text = (
+            f"{operation.to} could not take group {name}, and it failed on {record.owner}: {cause}"
+        )
+        return finish(snapshot, keys, stored, False, Advice(text, f"clusterctl why group/{name}"))
     return None
 
 

@@ -55,6 +55,15 @@ def test_a_move_whose_target_died_meanwhile_ends_on_the_best_other_server_and_sa
     assert text.startswith("group web is online on n1, because n3 could not take it")
 
 
+def test_a_move_names_its_dead_target_although_the_start_elsewhere_fails_too() -> None:
+    scene = Scene().own("n1").operation(MOVE, "group/web", to="n3")
+    scene.store(scene.decide())
+    scene.silence("n3")
+    scene.store(released(scene).decide())
+    text = "n3 could not take group web, and it failed on n1: no score: clusterctl why group/web"
+    assert result(released(scene, "no score").decide()) == (FAILED, text)
+
+
 def test_the_command_that_helps_is_in_the_sentence_and_in_a_field_of_its_own() -> None:
     """Commands of the first release print the sentence, and newer ones use the field."""
     record = written(Scene().operation(MOVE, "group/web").decide(), KEYS.operation("01"))
