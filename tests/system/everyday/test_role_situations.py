@@ -88,6 +88,23 @@ def test_a_replica_is_slow_to_start(db: Database, group: GroupInLab) -> None:
     group.assert_unharmed_but()
 
 
+@needs_paf
+def test_the_primary_dies_while_a_replica_is_slow_to_start(db: Database, group: GroupInLab) -> None:
+    """One change of roles runs at a time, so the promotion waits, and says for what."""
+    db.start()
+    with db.gate("replay", "n3"):
+        db.control("n3", "stop")
+        db.until_at_gate("replay", "n3")
+        until(lambda: group.instance("n3").get("score") == "-1000", "n3 has lost its score")
+        group.lab.lab("crash", "n1")
+        until_told("waiting for the start on n3 to finish", "status")
+        assert db.primaries() == set()
+    db.until_roles("-PR", "-RP")
+    db.until_notes(ADDRESS, "first")
+    group.until_online("n1")
+    group.assert_unharmed_but("n1")
+
+
 @pytest.mark.skipif(not STATEFUL.exists(), reason="needs pacemaker-resource-agents")
 def test_the_old_primary_returns_with_the_best_score(group: GroupInLab) -> None:
     def role(server: str) -> str:
@@ -183,6 +200,10 @@ def test_the_destination_dies_during_a_slow_demotion(db: Database, group: GroupI
     db.write("after")
     db.until_notes(ADDRESS, "first", "after")
 
+    # The cluster stops fencing a server that owns no group, so no fence powers it on.
+    until_told("server/n3: offline", "status")
+    group.lab.lab("power", "n3", "on")
+    group.until_online("n3")
     group.lab.lab("bmc", "n3", "ok")
     db.until_notes("n3", "first", "after")
     groups.until_well()
@@ -190,7 +211,8 @@ def test_the_destination_dies_during_a_slow_demotion(db: Database, group: GroupI
     group.assert_unharmed_but("n3")
 
     (failure,) = (one for one in groups.events("operation_failed") if one["target"] == group.ref)
-    assert f"online on {primary}, because n3 could not take it" in failure["result"]
+    assert "n3 could not take" in failure["result"]
+    assert f"clusterctl why {group.ref}" in failure["result"]
 
 
 @needs_paf
@@ -247,8 +269,9 @@ def test_the_proxy_fails_everywhere_and_recovers_on_a_standby(lab: LabUnderTest)
             group.shell(server, "echo mistake >>/etc/haproxy/haproxy.cfg")
             group.shell(server, "systemctl kill --signal KILL haproxy")
             until(lambda s=server: group.instance(s).get("reason"), f"{server} has failed")
+        down = ["n1"], "CRITICAL"
         until_told("CRITICAL - demo: group/edge does not serve", "status", "--check")
-        stays(lambda: group.holders(PROXY_ADDRESS), ["n1"])
+        stays(lambda: (group.holders(PROXY_ADDRESS), told("status", "--check")[:8]), down)
 
         repair("n3")
         until(lambda: answer(PROXY_ADDRESS) == "n3", "the address moves to n3")
