@@ -85,7 +85,7 @@ class InstanceView:
     def is_down_after_failure(self) -> bool:
         """Return whether it has failed and not recovered. Each retry starts and stops it."""
         is_retrying = self.role in (Role.STARTING, Role.STOPPING, Role.STOPPED)
-        has_failed = any(one.kind != "lost" for one in self.failures)
+        has_failed = any(f.kind != "lost" and f.epoch >= self.epoch - 1 for f in self.failures)
         return self.role is Role.FAILED or (is_retrying and has_failed)
 
     @property

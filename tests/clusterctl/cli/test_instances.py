@@ -443,6 +443,8 @@ def test_it_stays_critical_during_each_retry(db: FakeCluster, phase: Phase) -> N
     assert critical in alarms(db)
     instance(db, "n1", "primary", epoch=2)
     assert critical not in alarms(db)
+    instance(db, "n1", "stopped", epoch=3, state="inactive", phase=phase)  # a planned restart
+    assert critical not in alarms(db)
 
 
 def test_a_slow_promotion_is_named(db: FakeCluster) -> None:
