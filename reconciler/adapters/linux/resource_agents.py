@@ -44,7 +44,9 @@ BESIDE_TOOLS = ("clvmd", "sm-notify")
 METADATA_TIMEOUT_S = 10.0
 VALID_S = 15.0
 PARAMETERS_VALID_S = 600.0
-"""How long the result of a parameter check is cached."""
+"""How long a successful parameter check is cached."""
+FAILURE_VALID_S = 15.0
+"""The same for any other result. The next readiness poll must notice a repair."""
 
 LOG_BYTES = 2**20
 _CAN_WAIT = ("monitor", "validate-all", "meta-data")
@@ -191,7 +193,11 @@ class LinuxResourceAgents:
         if key not in self._looks:
             until = now + PARAMETERS_VALID_S
             self._looks[key] = (until, asyncio.ensure_future(self._looked(call)))
-        return await asyncio.shield(self._looks[key][1])
+        check = self._looks[key][1]
+        said = await asyncio.shield(check)
+        if said.exit_code != 0 and (seen := self._looks.get(key)) and seen[1] is check:
+            self._looks[key] = (min(seen[0], now + FAILURE_VALID_S), check)
+        return said
 
     async def _looked(self, call: AgentCall) -> Sample:
         try:
