@@ -70,6 +70,10 @@ class Database:
     def configure(self, server: str, text: str) -> None:
         self.group.lab.output(server, "sh", "-c", f'echo "$0" >>{DATA}/postgresql.conf', text)
 
+    def timeline(self, server: str) -> int:
+        names = self.group.shell(server, f"cd {DATA}/pg_wal; ls *.history").split()
+        return max(int(name.removesuffix(".history"), 16) for name in names)
+
     def recover_offline(self, server: str) -> None:
         """Replay the log of a crashed database and shut it down, without serving any client."""
         single = f"{paf.PROGRAMS}/postgres --single -D {DATA} postgres </dev/null"

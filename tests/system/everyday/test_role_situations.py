@@ -241,6 +241,7 @@ def test_the_old_primary_returns_while_its_successor_is_down(
     until(lambda: "crashed as a primary" in group.instance("n2").get("reason", ""), "n2 says why")
     assert db.primaries() == set()
     clusterctl("stop", group.name)
+    assert db.timeline("n2") > db.timeline("n1")  # how the guide identifies the last primary
     db.recover_offline("n2")
     clusterctl("start", group.name, "--no-wait")
     db.until_roles("-P-")
