@@ -4,10 +4,11 @@ The gates are in commands that PostgreSQL itself runs, so the OCF agent is unmod
 """
 
 import contextlib
+import json
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-import yaml
+from ruamel.yaml import YAML
 
 from tests.support.lab import groups, paf
 from tests.support.lab.lab_under_test import clusterctl
@@ -53,7 +54,8 @@ class Database:
 
     def specs(self, servers: tuple[str, ...] = paf.SERVERS, **parameters: str) -> str:
         """Return the example under the group's name, because scores are kept under that name."""
-        group, database, address = documents = list(yaml.safe_load_all(_example("pg.yaml")))
+        documents = list(YAML(typ="safe").load_all(_example("pg.yaml")))
+        group, database, address = documents
         for document in documents:
             metadata = document["metadata"]
             metadata["name"] = metadata["name"].replace("pg", self.group.name)
@@ -62,7 +64,7 @@ class Database:
         # A gate, not a timeout, ends a slow action.
         database["spec"] |= {"startTimeout": "10m", "promoteTimeout": "10m"}
         database["spec"]["parameters"] |= parameters
-        return yaml.safe_dump_all(documents)
+        return "\n---\n".join(map(json.dumps, documents))
 
     def control(self, server: str, words: str) -> None:
         self.group.shell(server, f"{_AS_POSTGRES} {paf.PROGRAMS}/pg_ctl -D {DATA} {words}")
