@@ -80,6 +80,12 @@ SERVERS = (
 )
 
 
+def daemons(lab: LabUnderTest) -> set[str]:
+    """Match command lines: a probe of a stopped resource runs the agent, also called `named`."""
+    found = lab.run("n1", "pgrep", "-af", r"^(\S*/)?(java|named|tgtd) ")[1]
+    return {Path(line.split()[1]).name for line in found.splitlines()}
+
+
 @pytest.mark.timeout(900)
 def test_each_is_back_with_its_data_after_two_crashes(tmp_path: Path) -> None:
     with LabUnderTest.running(tmp_path / "lab", shown=(("status",), ("events",))) as lab:
@@ -98,6 +104,7 @@ def test_each_is_back_with_its_data_after_two_crashes(tmp_path: Path) -> None:
             assert f"has address {ADDRESS}" in lab.output("client", "host", "www.example.", ADDRESS)
             assert f"{DATA}/lun" in lab.output(other, "tgtadm", "--op", "show", "--mode", "target")
             assert lab.reaches("client", ADDRESS, 3260)
+        assert daemons(lab) == {"java", "named", "tgtd"}
         clusterctl("stop", "group/served", "--timeout", "120s")
-        assert lab.run("n1", "pgrep", "java|named|tgtd")[1] == ""
+        assert daemons(lab) == set()
         assert events("resource_drifted") == events("resource_stop_failed") == []
