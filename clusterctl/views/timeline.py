@@ -63,6 +63,7 @@ _TEXTS: Mapping[str, str] = {
     "operation_failed": "{kind} {target} failed: {result}",
     "machine_powers_off": "this server powers itself off: {reason}",
     "machine_reset": "this server resets itself: {reason}",
+    "machine_reset_cancelled": "the reset or power-off of this server is cancelled",
 }
 _OF_SERVER = frozenset(
     ("server_suspected", "server_silent", "server_challenged", "server_powered_on")

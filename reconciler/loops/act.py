@@ -125,7 +125,8 @@ class LocalLoop:
                 took_s = self._state.clock.now() - snapshot.now
                 for effect in decision.effects:
                     if isinstance(effect, ResetSelf):
-                        await self._reset(effect)
+                        if await self._reset(effect):
+                            break  # the other effects are as outdated as the cancelled reset
                     elif isinstance(effect, StretchDeadline):
                         self._state.peers.stretch(effect.hold, effect.until)
                     elif isinstance(effect, ActOnMachine | ForgetMachineActions):
@@ -148,31 +149,46 @@ class LocalLoop:
         except Exception as error:  # noqa: BLE001 - the other groups still need this agent
             self._state.events.emit("effect_failed", effect="machine", error=repr(error))
 
-    async def _reset(self, effect: ResetSelf) -> None:
-        """Reset the machine.
+    async def _reset(self, effect: ResetSelf) -> bool:
+        """Reset the machine, or return True if the reset was cancelled.
 
         A refused reset is retried later instead of blocking here, because this loop also serves
         other groups.
         """
         state, reason = self._state, effect.reason
         if state.clock.now() - self._refused_at < RESET_AGAIN_S:
-            return
+            return False
         state.events.emit(
             "machine_powers_off" if effect.power_off else "machine_reset", reason=reason
         )
-        if effect.tell_first:
-            await self.until_stored(STORE_REASON_TIMEOUT_S)
+        order = await self._after_reporting(effect) if effect.tell_first else effect
+        if order is None:
+            state.events.emit("machine_reset_cancelled", reason=reason)
+            return True
         try:
-            if effect.power_off:
-                # Time for the event to reach the store: no next boot may come to report it.
-                await state.clock.sleep(STORE_REASON_TIMEOUT_S)
+            if effect.power_off and order.power_off:
                 with suppress(ResetRefused):  # the reset ends the resource too
                     await state.machine.power_off(reason)
-                    return
+                    return False
             await state.machine.reset(reason)
         except ResetRefused as error:
             self._refused_at = state.clock.now()
             state.events.emit("machine_reset_refused", reason=reason, error=str(error))
+        return False
+
+    async def _after_reporting(self, effect: ResetSelf) -> ResetSelf | None:
+        """Wait until the reason is stored, and return the order that still holds then, if any.
+
+        The stop is retried during the wait, and can succeed.
+        """
+        await self.until_stored(STORE_REASON_TIMEOUT_S)
+        if effect.power_off:
+            # Time for the event to reach the store: no next boot may come to report it.
+            await self._state.clock.sleep(STORE_REASON_TIMEOUT_S)
+        if (snapshot := self._state.snapshot()) is None:
+            return effect
+        orders = [one for one in decide_locally(snapshot).effects if isinstance(one, ResetSelf)]
+        return effect if effect in orders else next(iter(orders), None)
 
 
 class CoordinationLoop:

@@ -102,10 +102,11 @@ def slot(at: float, new: FenceIntent, old: FenceIntent | None = None) -> Stored:
     return Stored(at, SLOT, old, new)
 
 
-def reset(at: float, server: str, proven_at: float) -> History:
-    """A server that resets itself because it cannot stop group a."""
+def reset(at: float, server: str, proven_at: float, by: str = "itself") -> History:
+    """A server that announces its reset because it cannot stop group a, and goes down."""
     reason = ("reason", "group a cannot be stopped: it hangs")
-    return [Renewed(at, server, proven_at), Told(at, server, "machine_reset", (reason,))]
+    announced = Told(at, server, "machine_reset", (reason,))
+    return [Renewed(at, server, proven_at), announced, Powered(at, server, False, "boot", by)]
 
 
 def leads(at: float, server: str) -> Stored:
@@ -183,7 +184,11 @@ CASES: dict[str, tuple[History, History]] = {
         [up(4, resource="a-1", level=60), down(5)],
     ),
     "bounded_escalation": (
-        [*reset(10.0, "n1", proven_at=9.5), *reset(500.0, "n2", proven_at=480.0)],
+        [
+            *reset(5.0, "n2", proven_at=4.5, by="cord"),
+            *reset(10.0, "n1", proven_at=9.5),
+            *reset(500.0, "n2", proven_at=480.0),
+        ],
         reset(600.0, "n3", proven_at=599.5),
     ),
     "serves_on": (

@@ -165,6 +165,13 @@ EVENTS: tuple[EventType, ...] = (
         "here, or as the final action of a monitor.",
         "After the restart, read the preceding events.",
     ),
+    warning(
+        "machine_reset_cancelled",
+        "reason",
+        "The announced reset or power-off did not take place, because it was no longer needed. "
+        "Usually, a retry of the stop has succeeded.",
+        "Find out why the stop failed.",
+    ),
     error(
         "machine_reset_refused",
         "reason error",

@@ -7,7 +7,7 @@ resets since then: the count begins anew.
 
 import re
 
-from tests.support.simulator.facts import Fact, Renewed, Restored, Told
+from tests.support.simulator.facts import Fact, Powered, Renewed, Restored, Told
 from tests.support.simulator.invariants.base import Handler, Invariant
 
 HOUR_S = 3600.0
@@ -23,9 +23,15 @@ class BoundedEscalation(Invariant):
     def __init__(self) -> None:
         self._sent: dict[str, float] = {}
         self._last: dict[str, float] = {}
+        self._announced: dict[str, str] = {}
 
     def handlers(self) -> dict[type[Fact], Handler]:
-        return {Renewed: self._renewed, Told: self._told, Restored: self._restored}
+        return {
+            Renewed: self._renewed,
+            Told: self._told,
+            Powered: self._powered,
+            Restored: self._restored,
+        }
 
     def _restored(self, _: Restored) -> None:
         self._sent.clear()
@@ -34,13 +40,20 @@ class BoundedEscalation(Invariant):
     def _renewed(self, fact: Renewed) -> None:
         self._sent[fact.server] = max(fact.sent_at, self._sent.get(fact.server, 0.0))
 
-    def _told(self, fact: Told) -> str | None:
-        if fact.event != "machine_reset":
-            return None
+    def _told(self, fact: Told) -> None:
+        if fact.event not in ("machine_reset", "machine_reset_cancelled"):
+            return
+        self._announced.pop(fact.server, None)
         found = _STUCK.match(str(dict(fact.fields).get("reason", "")))
-        if found is None or fact.at - self._sent.get(fact.server, float("-inf")) > PROVEN_S:
+        is_proven = fact.at - self._sent.get(fact.server, float("-inf")) <= PROVEN_S
+        if found and is_proven and fact.event == "machine_reset":
+            self._announced[fact.server] = found[1]
+
+    def _powered(self, fact: Powered) -> str | None:
+        """Count an announced reset when it happens. A power cut can come first."""
+        group = self._announced.pop(fact.server, None)
+        if group is None or fact.by != "itself":
             return None
-        group = found[1]
         last, self._last[group] = self._last.get(group, float("-inf")), fact.at
         if fact.at - last > HOUR_S:
             return None

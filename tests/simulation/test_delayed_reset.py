@@ -1,0 +1,55 @@
+"""A reset for a failed stop waits briefly for the store. Its cause can end in that time."""
+
+import asyncio
+
+import pytest
+
+from reconciler.decide.records import OperationKind
+from tests.simulation.test_resource_recovery import boots, configure
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.monitors import happened
+from tests.support.simulator.play import play, until
+from tests.support.simulator.scenarios import all_up, runs_on
+
+ANNOUNCEMENTS = {"reset-server": "machine_reset", "power-off-server": "machine_powers_off"}
+
+
+async def announce(cluster: SimCluster, action: str) -> None:
+    """Let a move's stop fail on n1, whose status writes are slower than a retry of the stop."""
+    await all_up(cluster)
+    await configure(cluster, "a-1", onStopFailure={"finalAction": action})
+    keys = cluster.keys
+    cluster.world.slow_keys |= {keys.group_status("n1", "a"): 0.95, keys.server_status("n1"): 0.95}
+    cluster.world.hosts["n1"].failing_stops = True
+    cluster.operate(OperationKind.MOVE, "group/a", "n3")
+    await until(cluster, lambda: happened(cluster, ANNOUNCEMENTS[action]) > 0, "n1 announces it")
+
+
+def check(story) -> None:
+    outcome = play(1, story, 3)
+    assert outcome.violation is None, "\n".join(outcome.trace[-60:])
+
+
+@pytest.mark.parametrize("action", ANNOUNCEMENTS)
+def test_a_server_keeps_running_if_the_retried_stop_succeeds(action) -> None:
+    async def story(cluster: SimCluster) -> None:
+        await announce(cluster, action)
+        cluster.world.hosts["n1"].failing_stops = False
+        await until(cluster, lambda: runs_on(cluster, "n3"), "a moves")
+        await asyncio.sleep(10.0)
+        assert cluster.world.hosts["n1"].powered
+        assert boots(cluster) == [1, 1, 1]
+        assert happened(cluster, "machine_reset_cancelled") == 1
+
+    check(story)
+
+
+@pytest.mark.parametrize("action", ANNOUNCEMENTS)
+def test_a_slow_store_does_not_spare_a_server_whose_stop_keeps_failing(action) -> None:
+    async def story(cluster: SimCluster) -> None:
+        await announce(cluster, action)
+        host = cluster.world.hosts["n1"]
+        await until(cluster, lambda: not host.powered or host.boot > 1, "n1 goes down", 3.0)
+        assert happened(cluster, "machine_reset_cancelled") == 0
+
+    check(story)
