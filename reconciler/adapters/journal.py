@@ -46,9 +46,9 @@ WHOM = ("group", "resource", "server", "key", "monitor", "notifier", "process")
 ONLY_LOGGED = ("monitor_timed",)
 """Events so frequent that they would crowd the others out of the store and the local file."""
 
-LAST_WORDS = ("machine_reset", "machine_powers_off")
-"""Events after which the machine may be gone before they reach the store. They are written to disk
-at once, and the next boot stores them."""
+LAST_WORDS = ("machine_reset", "machine_powers_off", "machine_reset_cancelled")
+"""Events after which the machine may be gone before they reach the store, and their retraction.
+They are written to disk at once, and the next boot stores them."""
 
 LAST_WORDS_WITHIN = 64 * 1024
 SECRET_WORDS = ("password", "secret", "token", "cluster_key")

@@ -155,18 +155,19 @@ class LocalLoop:
         A refused reset is retried later instead of blocking here, because this loop also serves
         other groups.
         """
-        state, reason = self._state, effect.reason
+        state = self._state
         if state.clock.now() - self._refused_at < RESET_AGAIN_S:
             return False
-        state.events.emit(
-            "machine_powers_off" if effect.power_off else "machine_reset", reason=reason
-        )
+        self._announce(effect)
         order = await self._after_reporting(effect) if effect.tell_first else effect
         if order is None:
-            state.events.emit("machine_reset_cancelled", reason=reason)
+            state.events.emit("machine_reset_cancelled", reason=effect.reason)
             return True
+        reason = order.reason
+        if (reason, order.power_off) != (effect.reason, effect.power_off):
+            self._announce(order)  # without another wait, which could repeat without end
         try:
-            if effect.power_off and order.power_off:
+            if order.power_off:
                 with suppress(ResetRefused):  # the reset ends the resource too
                     await state.machine.power_off(reason)
                     return False
@@ -175,6 +176,11 @@ class LocalLoop:
             self._refused_at = state.clock.now()
             state.events.emit("machine_reset_refused", reason=reason, error=str(error))
         return False
+
+    def _announce(self, order: ResetSelf) -> None:
+        self._state.events.emit(
+            "machine_powers_off" if order.power_off else "machine_reset", reason=order.reason
+        )
 
     async def _after_reporting(self, effect: ResetSelf) -> ResetSelf | None:
         """Wait until the reason is stored, and return the order that still holds then, if any.

@@ -19,11 +19,10 @@ from reconciler.decide.local.machine_actions import (
     has_announced,
     machine_obstacle,
     needed_by_the_rest,
-    pause_since,
     shares_drain,
+    why_withdrawn,
 )
 from reconciler.decide.records import Departure, OperationKind, Phase, Requester
-from reconciler.decide.records.maintenance import pause_words
 from reconciler.decide.servers.drain import groups_on
 from reconciler.decide.servers.handover import awaits_handover
 from reconciler.decide.snapshot import PastAction
@@ -55,6 +54,7 @@ _REMEMBERED = 50
 class _Attempt:
     """The action in progress. `groups` ran on this server when it began, or requested it."""
 
+    action: str = ""
     groups: tuple[str, ...] = ()
     monitor: str = ""
     objection: str = ""
@@ -117,7 +117,7 @@ class MachineActions:
         now = self._state.snapshot()
         groups = tuple(groups_on(now, self._state.me)) if now else ()
         groups += (group,) if group else ()
-        attempt = self._attempt = _Attempt(groups, monitor)
+        attempt = self._attempt = _Attempt(action, groups, monitor)
         # A task of its own, so that a withdrawn action still ends its drain.
         self._task = asyncio.create_task(self._take(MachineAction(action), reason, key))
         try:
@@ -177,8 +177,7 @@ class MachineActions:
         """Explain why the action in progress has been withdrawn; "" if it has not."""
         attempt, now = self._attempt, self._state.snapshot()
         if now and not attempt.objection:
-            pause = pause_since(now, attempt.groups, attempt.monitor)
-            attempt.objection = pause_words(pause) if pause else ""
+            attempt.objection = why_withdrawn(now, attempt.action, attempt.groups, attempt.monitor)
         return attempt.objection
 
     async def _announce(self) -> bool:

@@ -1,15 +1,16 @@
-"""A reset for a failed stop waits briefly for the store. Its cause can end in that time."""
+"""A server waits before it resets itself. The cause or the permission can end in that time."""
 
 import asyncio
 
 import pytest
 
 from reconciler.decide.records import OperationKind
-from tests.simulation.test_resource_recovery import boots, configure
+from tests.simulation.test_resource_recovery import boots, configure, start_without
 from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.cluster_stop import start, stop
 from tests.support.simulator.monitors import happened
 from tests.support.simulator.play import play, until
-from tests.support.simulator.scenarios import all_up, runs_on
+from tests.support.simulator.scenarios import all_up, ask, runs_on
 
 ANNOUNCEMENTS = {"reset-server": "machine_reset", "power-off-server": "machine_powers_off"}
 
@@ -51,5 +52,25 @@ def test_a_slow_store_does_not_spare_a_server_whose_stop_keeps_failing(action) -
         host = cluster.world.hosts["n1"]
         await until(cluster, lambda: not host.powered or host.boot > 1, "n1 goes down", 3.0)
         assert happened(cluster, "machine_reset_cancelled") == 0
+
+    check(story)
+
+
+def test_cluster_stop_withdraws_a_reboot_that_is_evacuating_its_server() -> None:
+    async def story(cluster: SimCluster) -> None:
+        await all_up(cluster)
+        await ask(cluster, OperationKind.MOVE, "group/b", "n1")
+        reboot = {"failovers": 0, "finalAction": "reboot-server"}
+        await configure(cluster, "a-1", onStartFailure=reboot)
+        cluster.world.hosts["n1"].slow_drivers_s = 2.0
+        await start_without(cluster, "a-1")
+        await until(cluster, lambda: happened(cluster, "machine_action_taken") > 0, "it begins")
+        await asyncio.sleep(0.5)
+        await stop(cluster)
+        await asyncio.sleep(30.0)
+        assert boots(cluster) == [1, 1, 1]
+        assert happened(cluster, "machine_action_suppressed", "the cluster is stopped") > 0
+        start(cluster)
+        await until(cluster, lambda: runs_on(cluster, "n1", "b"), "b is back on the undrained n1")
 
     check(story)

@@ -186,6 +186,9 @@ CASES: dict[str, tuple[History, History]] = {
     "bounded_escalation": (
         [
             *reset(5.0, "n2", proven_at=4.5, by="cord"),
+            *reset(7.0, "n2", proven_at=6.5)[:2],
+            Told(7.5, "n2", "machine_reset_cancelled"),
+            Powered(8.0, "n2", False, "boot", "itself"),
             *reset(10.0, "n1", proven_at=9.5),
             *reset(500.0, "n2", proven_at=480.0),
         ],

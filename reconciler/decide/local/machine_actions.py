@@ -22,7 +22,7 @@ from reconciler.decide.records import (
     Requester,
     Wanted,
 )
-from reconciler.decide.records.maintenance import Pause, pause_words
+from reconciler.decide.records.maintenance import pause_words
 from reconciler.decide.records.surveys import FEATURE
 from reconciler.decide.servers.cluster_stop import is_cluster_stopped
 from reconciler.decide.servers.drain import cordon_of, in_procedure, is_leaving, is_shutdown
@@ -67,14 +67,22 @@ def machine_obstacle(snapshot: Snapshot, action: str = MachineAction.REBOOT) -> 
     return needed_by_the_rest(snapshot) or needs_drill(snapshot, action) or limit_reached(snapshot)
 
 
-def pause_since(snapshot: Snapshot, groups: Iterable[str], monitor: str) -> Pause | None:
-    """Return the maintenance mode that withdraws a final action in progress, or None.
+def why_withdrawn(snapshot: Snapshot, action: str, groups: Iterable[str], monitor: str) -> str:
+    """Explain why a final action in progress must be withdrawn; "" if it may go on.
 
     `groups` ran here when it began, and may have been released since. `monitor` requested it.
     """
     of_groups = (pause_of_group(snapshot, group) for group in groups)
     of_monitor = pause_of(snapshot, f"monitor/{monitor}") if monitor else None
-    return pause_on(snapshot, snapshot.me) or of_monitor or next(filter(None, of_groups), None)
+    if (
+        pause := pause_on(snapshot, snapshot.me)
+        or of_monitor
+        or next(filter(None, of_groups), None)
+    ):
+        return pause_words(pause)
+    return (
+        "the cluster is stopped" if is_cluster_stopped(snapshot) else needs_drill(snapshot, action)
+    )
 
 
 def shares_drain(snapshot: Snapshot) -> bool:

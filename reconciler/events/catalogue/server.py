@@ -168,9 +168,9 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "machine_reset_cancelled",
         "reason",
-        "The announced reset or power-off did not take place, because it was no longer needed. "
-        "Usually, a retry of the stop has succeeded.",
-        "Find out why the stop failed.",
+        "The announced reset or power-off was cancelled, usually because a retry of the stop has "
+        "succeeded.",
+        "Check that the group has stopped, and find out why the stop failed.",
     ),
     error(
         "machine_reset_refused",

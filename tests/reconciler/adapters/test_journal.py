@@ -146,6 +146,18 @@ async def test_what_the_last_boot_said_before_its_end_is_stored_by_the_next(
     assert json.loads(item.value)["name"] == "machine_reset"
 
 
+async def test_a_restarted_agent_also_stores_that_a_reset_was_cancelled(
+    journal: Journal, clock: SetClock, file: Path
+) -> None:
+    names = ["machine_reset", "machine_reset_cancelled"]
+    for name in names:
+        journal.emit(name, reason="group web cannot be stopped")
+    memory, keys = MemoryState(MonotonicClock()), Keys("demo")
+    await Journal("n1", keys, clock, file).flush(MemoryStore(memory))
+    stored = [json.loads(item.value)["name"] for item in memory.list(keys.events).items]
+    assert sorted(stored) == names
+
+
 async def test_events_are_gathered_into_one_write_until_an_error_comes(
     journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:

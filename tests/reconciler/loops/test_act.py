@@ -3,7 +3,7 @@
 import asyncio
 from typing import Any
 
-from reconciler.decide.actions import Decision, Effect, PowerOn, Write
+from reconciler.decide.actions import Decision, Effect, PowerOn, ResetSelf, Write
 from reconciler.decide.records import FenceOutcome, FenceRecord, Ownership, Phase
 from reconciler.decide.snapshot import OwnSession, Snapshot
 from reconciler.loops.act import CoordinationLoop, LocalLoop
@@ -91,3 +91,28 @@ async def test_a_refused_reset_leaves_the_other_groups_their_loop(monkeypatch: A
     task.cancel()
     names = [name for name, _ in state.events.events]  # type: ignore[attr-defined]
     assert names == ["machine_reset", "machine_reset_refused"]
+
+
+class Recording(Machine):
+    def __init__(self, server: str) -> None:
+        super().__init__(server)
+        self.told: list[tuple[str, str]] = []
+
+    async def reset(self, reason: str) -> None:
+        self.told.append(("reset", reason))
+
+    async def power_off(self, reason: str) -> None:
+        self.told.append(("power-off", reason))
+
+
+async def test_an_order_that_replaces_a_waiting_reset_is_announced(monkeypatch: Any) -> None:
+    """Group web has stopped during the wait, but now the stop of b has failed."""
+    state = World().agent("n1")
+    state.machine = machine = Recording("n1")
+    scene = Scene().group("b").own("n1", "b", releasing=True)
+    scene.local("b", Phase.STOPPING, stuck="it hangs", stop_actions=("power-off-server",))
+    monkeypatch.setattr(state, "snapshot", scene.snapshot)
+    outdated = ResetSelf("group web cannot be stopped: it is busy", tell_first=True)
+    await LocalLoop(state, lambda _: None)._reset(outdated)
+    assert machine.told == [("power-off", "group b cannot be stopped: it hangs")]
+    assert [name for name, _ in state.events.events] == ["machine_reset", "machine_powers_off"]

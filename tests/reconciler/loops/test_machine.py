@@ -477,6 +477,22 @@ async def test_maintenance_mode_that_begins_during_the_evacuation_keeps_the_serv
     assert goes or agent.clock.now() < 102.0, "the evacuation ends at once"
 
 
+async def test_an_undrilled_server_stays_if_its_partner_gives_up_the_spare_vote_meanwhile() -> None:
+    agent = Agent("crash")
+    before, after = PairScene().holds("n2"), PairScene()
+    sleep = agent.clock.sleep
+    agent.state.scene = before.snapshot
+
+    async def changing(seconds: float) -> None:
+        agent.state.scene = after.snapshot
+        await sleep(seconds)
+
+    agent.clock.sleep = changing
+    await agent.hand.take("crash", "it broke")
+    assert agent.machine.told == []
+    assert agent.events.names == ["machine_action_taken", "machine_action_suppressed"]
+
+
 async def test_an_announcement_waits_for_a_new_session() -> None:
     agent = Agent("crash")
     session, agent.state.own_session, sleep = agent.state.own_session, None, agent.clock.sleep

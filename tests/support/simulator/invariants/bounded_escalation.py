@@ -36,6 +36,7 @@ class BoundedEscalation(Invariant):
     def _restored(self, _: Restored) -> None:
         self._sent.clear()
         self._last.clear()
+        self._announced.clear()
 
     def _renewed(self, fact: Renewed) -> None:
         self._sent[fact.server] = max(fact.sent_at, self._sent.get(fact.server, 0.0))
