@@ -160,7 +160,8 @@ class LocalLoop:
             return False
         self._announce(effect)
         order = await self._after_reporting(effect) if effect.tell_first else effect
-        if order is None:
+        # A new power-off needs its own wait for the store, so it is left to the next decision.
+        if order is None or (order.power_off and not effect.power_off):
             state.events.emit("machine_reset_cancelled", reason=effect.reason)
             return True
         reason = order.reason

@@ -19,6 +19,7 @@ from reconciler.decide.local.machine_actions import (
     has_announced,
     machine_obstacle,
     needed_by_the_rest,
+    needs_drill,
     shares_drain,
     why_withdrawn,
 )
@@ -54,7 +55,6 @@ _REMEMBERED = 50
 class _Attempt:
     """The action in progress. `groups` ran on this server when it began, or requested it."""
 
-    action: str = ""
     groups: tuple[str, ...] = ()
     monitor: str = ""
     objection: str = ""
@@ -117,7 +117,7 @@ class MachineActions:
         now = self._state.snapshot()
         groups = tuple(groups_on(now, self._state.me)) if now else ()
         groups += (group,) if group else ()
-        attempt = self._attempt = _Attempt(action, groups, monitor)
+        attempt = self._attempt = _Attempt(groups, monitor)
         # A task of its own, so that a withdrawn action still ends its drain.
         self._task = asyncio.create_task(self._take(MachineAction(action), reason, key))
         try:
@@ -154,7 +154,7 @@ class MachineActions:
         if action in IN_ORDER and not self._objection():
             await self._evacuate(reason, leave_until)
         await state.clock.sleep(EVENTS_LEAVE_S)
-        if why := await self._why_stay():
+        if why := await self._why_stay(action):
             return self._suppress(action, why)
         if action is MachineAction.POWER_CYCLE and (why := await self._cycle()):
             return self._suppress(action, why)
@@ -165,8 +165,8 @@ class MachineActions:
         self._is_going = True
         return ""
 
-    async def _why_stay(self) -> str:
-        need = await self._lasting_need()
+    async def _why_stay(self, action: MachineAction) -> str:
+        need = await self._lasting_need(action)
         return self._objection() or need
 
     def _suppress(self, action: MachineAction, why: str) -> str:
@@ -177,7 +177,7 @@ class MachineActions:
         """Explain why the action in progress has been withdrawn; "" if it has not."""
         attempt, now = self._attempt, self._state.snapshot()
         if now and not attempt.objection:
-            attempt.objection = why_withdrawn(now, attempt.action, attempt.groups, attempt.monitor)
+            attempt.objection = why_withdrawn(now, attempt.groups, attempt.monitor)
         return attempt.objection
 
     async def _announce(self) -> bool:
@@ -232,15 +232,16 @@ class MachineActions:
                 return
             await state.clock.sleep(_POLL_S)
 
-    async def _lasting_need(self) -> str:
+    async def _lasting_need(self, action: MachineAction) -> str:
         """Explain why the other servers need this one; "" if they do not, or only for a moment."""
         state = self._state
         end = state.clock.now() + MAJORITY_WAIT_S
-        while why := needed_by_the_rest(now) if (now := state.snapshot()) else "":
-            if state.clock.now() >= end or self._objection():
-                break
+        while now := state.snapshot():
+            why = needed_by_the_rest(now) or needs_drill(now, action)
+            if not why or state.clock.now() >= end or self._objection():
+                return why
             await state.clock.sleep(_POLL_S)
-        return why
+        return ""
 
     async def _stay(self, action: MachineAction, reason: str) -> None:
         """End the evacuation's drain, unless it is shared. The store may be electing a leader."""
@@ -306,6 +307,6 @@ class MachineActions:
                 self._state.events.emit("power_cycle_failed", error=str(error))
             else:
                 break
-            if why := await self._why_stay():
+            if why := await self._why_stay(MachineAction.POWER_CYCLE):
                 return why
         return ""

@@ -67,22 +67,17 @@ def machine_obstacle(snapshot: Snapshot, action: str = MachineAction.REBOOT) -> 
     return needed_by_the_rest(snapshot) or needs_drill(snapshot, action) or limit_reached(snapshot)
 
 
-def why_withdrawn(snapshot: Snapshot, action: str, groups: Iterable[str], monitor: str) -> str:
+def why_withdrawn(snapshot: Snapshot, groups: Iterable[str], monitor: str) -> str:
     """Explain why a final action in progress must be withdrawn; "" if it may go on.
 
     `groups` ran here when it began, and may have been released since. `monitor` requested it.
     """
     of_groups = (pause_of_group(snapshot, group) for group in groups)
     of_monitor = pause_of(snapshot, f"monitor/{monitor}") if monitor else None
-    if (
-        pause := pause_on(snapshot, snapshot.me)
-        or of_monitor
-        or next(filter(None, of_groups), None)
-    ):
+    pause = pause_on(snapshot, snapshot.me) or of_monitor or next(filter(None, of_groups), None)
+    if pause is not None:
         return pause_words(pause)
-    return (
-        "the cluster is stopped" if is_cluster_stopped(snapshot) else needs_drill(snapshot, action)
-    )
+    return "the cluster is stopped" if is_cluster_stopped(snapshot) else ""
 
 
 def shares_drain(snapshot: Snapshot) -> bool:

@@ -3,6 +3,8 @@
 import asyncio
 from typing import Any
 
+import pytest
+
 from reconciler.decide.actions import Decision, Effect, PowerOn, ResetSelf, Write
 from reconciler.decide.records import FenceOutcome, FenceRecord, Ownership, Phase
 from reconciler.decide.snapshot import OwnSession, Snapshot
@@ -105,14 +107,21 @@ class Recording(Machine):
         self.told.append(("power-off", reason))
 
 
-async def test_an_order_that_replaces_a_waiting_reset_is_announced(monkeypatch: Any) -> None:
+@pytest.mark.parametrize(
+    ("action", "told", "event"),
+    [
+        ("reset-server", [("reset", "group b cannot be stopped: it hangs")], "machine_reset"),
+        ("power-off-server", [], "machine_reset_cancelled"),
+    ],
+)
+async def test_another_order_replaces_a_waiting_reset(action, told, event, monkeypatch) -> None:
     """Group web has stopped during the wait, but now the stop of b has failed."""
     state = World().agent("n1")
     state.machine = machine = Recording("n1")
     scene = Scene().group("b").own("n1", "b", releasing=True)
-    scene.local("b", Phase.STOPPING, stuck="it hangs", stop_actions=("power-off-server",))
+    scene.local("b", Phase.STOPPING, stuck="it hangs", stop_actions=(action,))
     monkeypatch.setattr(state, "snapshot", scene.snapshot)
     outdated = ResetSelf("group web cannot be stopped: it is busy", tell_first=True)
     await LocalLoop(state, lambda _: None)._reset(outdated)
-    assert machine.told == [("power-off", "group b cannot be stopped: it hangs")]
-    assert [name for name, _ in state.events.events] == ["machine_reset", "machine_powers_off"]
+    assert machine.told == told
+    assert [name for name, _ in state.events.events] == ["machine_reset", event]

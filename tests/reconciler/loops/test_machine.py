@@ -477,20 +477,19 @@ async def test_maintenance_mode_that_begins_during_the_evacuation_keeps_the_serv
     assert goes or agent.clock.now() < 102.0, "the evacuation ends at once"
 
 
-async def test_an_undrilled_server_stays_if_its_partner_gives_up_the_spare_vote_meanwhile() -> None:
-    agent = Agent("crash")
-    before, after = PairScene().holds("n2"), PairScene()
-    sleep = agent.clock.sleep
-    agent.state.scene = before.snapshot
+@pytest.mark.parametrize(("back_at", "told"), [(102.0, ["crash"]), (1000.0, [])])
+async def test_an_undrilled_server_stays_if_its_partner_loses_the_spare_vote_for_long(
+    back_at: float, told: list[str]
+) -> None:
+    agent, held, lost = Agent("crash"), PairScene().holds("n2"), PairScene()
 
-    async def changing(seconds: float) -> None:
-        agent.state.scene = after.snapshot
-        await sleep(seconds)
+    def snapshot() -> Snapshot:
+        return (lost if 100.2 < agent.clock.now() < back_at else held).snapshot()
 
-    agent.clock.sleep = changing
+    agent.state.scene = snapshot
     await agent.hand.take("crash", "it broke")
-    assert agent.machine.told == []
-    assert agent.events.names == ["machine_action_taken", "machine_action_suppressed"]
+    assert agent.machine.told == told
+    assert ("machine_action_suppressed" in agent.events.names) is (not told)
 
 
 async def test_an_announcement_waits_for_a_new_session() -> None:
