@@ -5,11 +5,11 @@ import asyncio
 import pytest
 
 from reconciler.decide.records import OperationKind
-from tests.simulation.test_resource_recovery import boots, configure, start_without
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.cluster_stop import start, stop
 from tests.support.simulator.monitors import happened
 from tests.support.simulator.play import play, until
+from tests.support.simulator.resource_recovery import boots, configure, start_without
 from tests.support.simulator.scenarios import all_up, ask, runs_on
 
 ANNOUNCEMENTS = {"reset-server": "machine_reset", "power-off-server": "machine_powers_off"}
