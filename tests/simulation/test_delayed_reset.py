@@ -1,14 +1,12 @@
 """A server waits before it resets itself. The cause or the permission can end in that time."""
 
-import asyncio
-
 import pytest
 
 from reconciler.decide.records import OperationKind
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.cluster_stop import start, stop
 from tests.support.simulator.monitors import happened
-from tests.support.simulator.play import play, until
+from tests.support.simulator.play import never, play, until
 from tests.support.simulator.resource_recovery import boots, configure, start_without
 from tests.support.simulator.scenarios import all_up, ask, runs_on
 
@@ -26,6 +24,13 @@ async def announce(cluster: SimCluster, action: str) -> None:
     await until(cluster, lambda: happened(cluster, ANNOUNCEMENTS[action]) > 0, "n1 announces it")
 
 
+async def all_stay_up(cluster: SimCluster, for_s: float) -> None:
+    def went_down() -> bool:
+        return boots(cluster) != [1, 1, 1] or not cluster.world.hosts["n1"].powered
+
+    await never(cluster, went_down, "a server goes down", for_s)
+
+
 def check(story) -> None:
     outcome = play(1, story, 3)
     assert outcome.violation is None, "\n".join(outcome.trace[-60:])
@@ -37,9 +42,7 @@ def test_a_server_keeps_running_if_the_retried_stop_succeeds(action) -> None:
         await announce(cluster, action)
         cluster.world.hosts["n1"].failing_stops = False
         await until(cluster, lambda: runs_on(cluster, "n3"), "a moves")
-        await asyncio.sleep(10.0)
-        assert cluster.world.hosts["n1"].powered
-        assert boots(cluster) == [1, 1, 1]
+        await all_stay_up(cluster, 10.0)
         assert happened(cluster, "machine_reset_cancelled") == 1
 
     check(story)
@@ -64,11 +67,10 @@ def test_cluster_stop_withdraws_a_reboot_that_is_evacuating_its_server() -> None
         await configure(cluster, "a-1", onStartFailure=reboot)
         cluster.world.hosts["n1"].slow_drivers_s = 2.0
         await start_without(cluster, "a-1")
-        await until(cluster, lambda: happened(cluster, "machine_action_taken") > 0, "it begins")
-        await asyncio.sleep(0.5)
+        drain = ("operation_started", "kind=drain")
+        await until(cluster, lambda: happened(cluster, *drain) > 0, "the evacuation begins")
         await stop(cluster)
-        await asyncio.sleep(30.0)
-        assert boots(cluster) == [1, 1, 1]
+        await all_stay_up(cluster, 30.0)
         assert happened(cluster, "machine_action_suppressed", "the cluster is stopped") > 0
         start(cluster)
         await until(cluster, lambda: runs_on(cluster, "n1", "b"), "b is back on the undrained n1")
