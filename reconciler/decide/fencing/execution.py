@@ -36,7 +36,7 @@ from reconciler.decide.servers.membership import (
 )
 from reconciler.decide.servers.neighbours import ALARM_INTERVALS
 from reconciler.decide.servers.pause import is_spared
-from reconciler.decide.servers.spare_vote import is_pair
+from reconciler.decide.servers.spare_vote import awaits_spare, depends_on_partner, is_pair
 from reconciler.decide.servers.store_life import in_doubt
 from reconciler.decide.snapshot import LocalFence, Snapshot, Specs, Stored, StoreMember
 from specs.guid import same_guid
@@ -100,13 +100,15 @@ def watches_quorum(snapshot: Snapshot) -> bool:
 
 
 def _awaits_quorum(snapshot: Snapshot, intent: FenceIntent) -> bool:
-    """Return whether the attempt must wait for a poll: members may have failed since the request.
+    """Return whether the attempt must wait, because the quorum may have changed since the request.
+
+    Members may have failed, or a pair's spare may have been retired.
 
     An attempt that must be cancelled does not wait. Only the fence loop can cancel a claimed one,
     because only it knows whether a command was sent.
     """
     is_unproven = watches_quorum(snapshot) and bool(quorum_unproven(snapshot, intent.victim))
-    return is_unproven and not needless(snapshot, intent)
+    return (is_unproven or awaits_spare(snapshot, intent.victim)) and not needless(snapshot, intent)
 
 
 def _own_intent(snapshot: Snapshot) -> Stored[FenceIntent] | None:
@@ -129,6 +131,9 @@ def _called_off(snapshot: Snapshot, slot: Stored[FenceIntent]) -> str:
 
 def needless(snapshot: Snapshot, intent: FenceIntent) -> str:
     """Explain why this fence must be cancelled; "" if it may go on, or if that is unknown."""
+    if depends_on_partner(snapshot, intent.victim):
+        text = f"the store would lose its quorum: {snapshot.me} does not have the spare vote"
+        return f"{NOT_SENT}: {text}"
     lost = quorum_lost(snapshot, intent.victim) if watches_quorum(snapshot) else ""
     return f"{NOT_SENT}: {lost}" if lost else _cause_ended(snapshot, intent)
 

@@ -65,12 +65,7 @@ from reconciler.decide.servers.pause import (
     still_unpaused,
 )
 from reconciler.decide.servers.released import released
-from reconciler.decide.servers.spare_vote import (
-    is_pair,
-    must_yield,
-    spare_can_replace,
-    spare_replaces,
-)
+from reconciler.decide.servers.spare_vote import awaits_spare, is_pair, spare_can_replace
 from reconciler.decide.servers.store_life import in_doubt
 from reconciler.decide.snapshot import Snapshot
 from specs.instances import is_instance
@@ -368,7 +363,7 @@ def _choose_intent(
         if reason is not None:
             blocked.append((victim, reason.text))
             continue
-        if _awaits_spare(snapshot, victim):
+        if awaits_spare(snapshot, victim):
             blocked.append((victim, f"waiting for {victim} to hand over the spare vote"))
             continue
         due = retry_at(snapshot, victim)
@@ -380,13 +375,6 @@ def _choose_intent(
             continue
         return _intent(snapshot, keys, victim), blocked, retries
     return None, blocked, retries
-
-
-def _awaits_spare(snapshot: Snapshot, victim: str) -> bool:
-    """Return whether a healthy server of a pair is still to yield, so that the store stays up."""
-    is_yielding = is_pair(snapshot) and must_yield(snapshot, victim)
-    is_online = standing(snapshot, victim) is Standing.ONLINE
-    return is_yielding and is_online and not spare_replaces(snapshot, victim)
 
 
 def obstacle(snapshot: Snapshot, victim: str) -> Obstacle | None:

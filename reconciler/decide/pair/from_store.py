@@ -31,6 +31,7 @@ def records_of(snapshot: Snapshot, keys: Keys) -> Records | None:
     going = {name: must_yield(snapshot, name) for name in (me, peer)}
     in_maintenance = pause_of(snapshot) or any(in_procedure(snapshot, name) for name in going)
     in_maintenance = in_maintenance or is_cluster_stopped(snapshot)
+    fence = snapshot.fence_slot if slot_open(snapshot) else None
     return Records(
         member=snapshot.spare.record.member,
         peer=peer,
@@ -39,6 +40,7 @@ def records_of(snapshot: Snapshot, keys: Keys) -> Records | None:
         must_yield=going[me],
         peer_must_yield=going[peer],
         busy=bool(in_maintenance) or slot_open(snapshot) or any(going.values()),
+        executor=fence.record.executor if fence else "",
     )
 
 

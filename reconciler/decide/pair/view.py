@@ -87,6 +87,7 @@ class Records:
 
     `member` and `peer` are "" if this server is in no pair. `must_yield` and `peer_must_yield` mean
     that the server is about to go down. `busy` means that maintenance or a fence is in progress.
+    `executor` is the server that carries out that fence.
     """
 
     member: str = ""
@@ -96,6 +97,7 @@ class Records:
     must_yield: bool = False
     peer_must_yield: bool = False
     busy: bool = False
+    executor: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,7 @@ the store without the spare, so both servers rank themselves by what their heart
 from reconciler.decide.actions import Reason
 from reconciler.decide.pair.files import Memory
 from reconciler.decide.pair.steps import SaveMemory, Step
-from reconciler.decide.pair.view import Member, View
+from reconciler.decide.pair.view import Member, Records, View
 from reconciler.decide.pair.word import Word, short
 
 
@@ -48,7 +48,7 @@ def give_up_ticket(view: View, memory: Memory) -> Step | None:
 
 def _why(view: View, memory: Memory, word: Word) -> str:
     records, is_second = view.records, view.me > memory.peer
-    if records and records.must_yield and (word.holds or is_second or not records.peer_must_yield):
+    if records and records.must_yield and (word.holds or _goes_first(view.me, records)):
         return f"{view.me} is about to go down"
     if word.holds:
         return ""
@@ -58,6 +58,13 @@ def _why(view: View, memory: Memory, word: Word) -> str:
     if is_calm and word.rehearses and (is_second or not view.rehearses):
         return f"{memory.peer} fills its copy of the spare member"
     return ""
+
+
+def _goes_first(me: str, records: Records) -> bool:
+    """Return whether this server, which is about to go down, should do so before its peer."""
+    if records.executor:
+        return records.executor != me  # the vote must not go to a server that is being powered off
+    return me > records.peer or not records.peer_must_yield
 
 
 def _loses(view: View, memory: Memory, word: Word) -> bool:

@@ -6,7 +6,7 @@ The protocol itself is in `decide.pair`. These functions only read its records.
 from reconciler.decide.records import OperationKind, OperationPhase
 from reconciler.decide.records.pair import Vote
 from reconciler.decide.servers.drain import cordon_of, is_leaving
-from reconciler.decide.servers.membership import session_of
+from reconciler.decide.servers.membership import Standing, session_of, standing
 from reconciler.decide.snapshot import Snapshot
 
 _POWER_OFFS = (OperationKind.FENCE, OperationKind.FENCE_DRILL)
@@ -72,3 +72,15 @@ def must_yield(snapshot: Snapshot, server: str) -> bool:
         and stored.record.target == f"server/{server}"
         for stored in snapshot.operations.values()
     )
+
+
+def awaits_spare(snapshot: Snapshot, victim: str) -> bool:
+    """Return whether a healthy server of a pair is still to yield, so that the store stays up."""
+    is_yielding = is_pair(snapshot) and must_yield(snapshot, victim)
+    is_online = standing(snapshot, victim) is Standing.ONLINE
+    return is_yielding and is_online and not spare_replaces(snapshot, victim)
+
+
+def depends_on_partner(snapshot: Snapshot, server: str) -> bool:
+    """Return whether `server` is the partner, and this server could not take the spare vote."""
+    return partner(snapshot, snapshot.me) == server and not snapshot.pair_standing.keeps

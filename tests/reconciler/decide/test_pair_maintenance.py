@@ -5,7 +5,7 @@ import json
 import pytest
 
 from reconciler.decide.fencing.drills import device_digest
-from reconciler.decide.fencing.execution import needless
+from reconciler.decide.fencing.execution import execution, needless
 from reconciler.decide.local.machine_actions import IN_ORDER, MachineAction, machine_obstacle
 from reconciler.decide.maintenance.rolling import doubts_before
 from reconciler.decide.pair.from_store import orders_of, records_of
@@ -137,3 +137,21 @@ def test_a_fence_is_called_off_if_the_holder_stores_its_proof_afterwards() -> No
     request = scene.snapshot().fence_slot.record
     assert needless(scene.snapshot(), request) == ""
     assert "fenced meanwhile" in needless(scene.fenced("n2").snapshot(), request)
+
+
+def test_a_fence_is_cancelled_once_its_executor_has_yielded() -> None:
+    scene = PairScene().own("n2").silence("n2").slot("n2")
+    request = scene.snapshot().fence_slot.record
+    assert needless(scene.snapshot(), request) == ""
+    assert NO_VOTE in needless(scene.vote("n1", armed=False).snapshot(), request)
+
+
+def test_the_fence_of_a_silent_server_waits_for_no_handover() -> None:
+    scene = PairScene().own("n2").leaves("n2").silence("n2").slot("n2")
+    _, (effect,) = execution(scene.snapshot(), KEYS)
+    assert effect.intent.victim == "n2"
+
+
+@pytest.mark.parametrize(("closed", "executor"), [(False, "n1"), (True, "")])
+def test_only_an_open_fence_has_an_executor(closed: bool, executor: str) -> None:
+    assert records_of(PairScene().slot("n2", closed=closed).snapshot(), KEYS).executor == executor

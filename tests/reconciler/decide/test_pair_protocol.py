@@ -289,6 +289,15 @@ def test_nobody_yields_during_the_election_after_a_stall() -> None:
     assert saved(replace(view, heard_since=NOW - 5.0)).yielded == "t1"
 
 
+@pytest.mark.parametrize(
+    ("executor", "both_go", "yields"),
+    [("", False, True), ("", True, False), ("n1", False, False), ("n2", True, True)],
+)
+def test_the_vote_goes_to_a_fences_executor(executor: str, both_go: bool, yields: bool) -> None:
+    going = replace(records(), must_yield=True, peer_must_yield=both_go, executor=executor)
+    assert isinstance(step(calm(records=going)), SaveMemory) is yields
+
+
 def test_a_holder_does_not_yield() -> None:
     going = replace(records(holds="h"), must_yield=True)
     assert step(holding(records=going, findings=Findings())) is None

@@ -5,7 +5,7 @@ from typing import Any, Self
 
 from reconciler.decide.records.pair import Spare, Vote
 from reconciler.decide.records.servers import MemberRestart
-from reconciler.decide.snapshot import Snapshot, Stored
+from reconciler.decide.snapshot import PairStanding, Snapshot, Stored
 from tests.support.decide.build import Scene, boot
 
 SERVERS = ("n1", "n2")
@@ -33,8 +33,10 @@ class PairScene(Scene):
 
     def snapshot(self) -> Snapshot:
         turn = Stored(MemberRestart(server=self.restarting), self.revision, self.now)
+        own = self.tables["pair"][self.me].record
         return replace(
             super().snapshot(),
             spare=Stored(SPARE, self.revision, self.now),
             member_restart=turn if self.restarting else None,
+            pair_standing=PairStanding(keeps=own.armed or bool(own.holds)),
         )
