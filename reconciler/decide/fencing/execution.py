@@ -132,10 +132,13 @@ def _called_off(snapshot: Snapshot, slot: Stored[FenceIntent]) -> str:
 def needless(snapshot: Snapshot, intent: FenceIntent) -> str:
     """Explain why this fence must be cancelled; "" if it may go on, or if that is unknown."""
     if depends_on_partner(snapshot, intent.victim):
-        text = f"the store would lose its quorum: {snapshot.me} does not have the spare vote"
-        return f"{NOT_SENT}: {text}"
+        return f"{NOT_SENT}: {_lacks_vote(snapshot.me)}"
     lost = quorum_lost(snapshot, intent.victim) if watches_quorum(snapshot) else ""
     return f"{NOT_SENT}: {lost}" if lost else _cause_ended(snapshot, intent)
+
+
+def _lacks_vote(server: str) -> str:
+    return f"the store would lose its quorum: {server} does not have the spare vote"
 
 
 def _cause_ended(snapshot: Snapshot, intent: FenceIntent) -> str:
@@ -311,6 +314,8 @@ def abandoned(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
     late = snapshot.now >= slot_end(slot)
     before = "the fence request expired" if late else "its store session ended"
     text = f"{intent.executor} did not report a result before {before}"
+    if late and awaits_spare(snapshot, intent.victim):
+        text = f"{text}; {_lacks_vote(intent.executor)}"
     done = LocalFence(FenceOutcome.FAILED, text)
     return _result(snapshot, keys, intent, done, _abandoned(intent))
 

@@ -10,7 +10,7 @@ from reconciler.decide.fencing.plan import plan_fencing
 from reconciler.decide.fencing.quorum import quorum_lost, quorum_unproven, still_missing
 from reconciler.decide.records.pair import Spare
 from reconciler.decide.servers.membership import Role
-from reconciler.decide.snapshot import Stored, StoreMember
+from reconciler.decide.snapshot import PairStanding, Stored, StoreMember
 from tests.support.decide.build import KEYS, NOW, Scene
 
 
@@ -73,7 +73,9 @@ def test_a_response_ages_from_the_end_of_its_poll(waited_s, is_fresh):
 def test_only_the_executor_of_a_pair_needs_no_other_member(is_pair):
     snapshot = executor(*polled(n1_missing_s=5))
     spare = Spare(member="7" if is_pair else "", store_id=snapshot.store_id, servers=("n2", "n3"))
-    snapshot = replace(snapshot, spare=Stored(spare, 1, NOW))
+    snapshot = replace(
+        snapshot, spare=Stored(spare, 1, NOW), pair_standing=PairStanding(keeps=is_pair)
+    )
     assert (needless(snapshot, snapshot.fence_slot.record) == "") is is_pair
 
     unpolled = replace(snapshot, store_members=())

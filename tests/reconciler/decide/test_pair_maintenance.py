@@ -5,7 +5,7 @@ import json
 import pytest
 
 from reconciler.decide.fencing.drills import device_digest
-from reconciler.decide.fencing.execution import execution, needless
+from reconciler.decide.fencing.execution import abandoned, execution, needless
 from reconciler.decide.local.machine_actions import IN_ORDER, MachineAction, machine_obstacle
 from reconciler.decide.maintenance.rolling import doubts_before
 from reconciler.decide.pair.from_store import orders_of, records_of
@@ -155,3 +155,11 @@ def test_the_fence_of_a_silent_server_waits_for_no_handover() -> None:
 @pytest.mark.parametrize(("closed", "executor"), [(False, "n1"), (True, "")])
 def test_only_an_open_fence_has_an_executor(closed: bool, executor: str) -> None:
     assert records_of(PairScene().slot("n2", closed=closed).snapshot(), KEYS).executor == executor
+
+
+def test_a_fence_that_expires_without_the_spare_names_it() -> None:
+    scene = PairScene().leaves("n2").slot("n2", age=60.0)
+    result, _ = abandoned(scene.snapshot(), KEYS)
+    assert NO_VOTE in result.record.detail
+    result, _ = abandoned(scene.holds("n1").snapshot(), KEYS)
+    assert NO_VOTE not in result.record.detail

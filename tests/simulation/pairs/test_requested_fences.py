@@ -6,6 +6,7 @@ from reconciler.decide.records import OperationKind
 from reconciler.decide.records.servers import MemberRestart
 from tests.simulation.pairs.setup import PAIR, at_step, both_armed, has_the_store, trap_sprung
 from tests.simulation.seeds import with_seeds
+from tests.support.simulator.chaos import run_seed
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.pair.faults import pair_of
 from tests.support.simulator.play import play, until
@@ -39,3 +40,8 @@ def test_the_survivor_has_the_spare_vote_before_the_power_off(seed, fences_both)
 
     outcome = play(seed, story, 2, PAIR)
     assert outcome.violation is None, "\n".join(outcome.trace[-40:])
+
+
+@pytest.mark.long
+def test_the_seed_in_which_an_executor_yielded_to_its_victim() -> None:
+    assert run_seed(66294573, 2).violation is None
