@@ -164,4 +164,5 @@ def test_one_primary_through_a_move_a_drain_and_a_crash(lab: LabUnderTest) -> No
     lab.lab("crash", "n1")
     until("a failover", lambda: len(holders(lab, "10.77.2.101", SERVERS[1:])) == 1)
     assert sorted(roles(lab, SERVERS[1:])) == ["P", "U"]
+    until("n1 is powered on", lambda: lab.lab("power", "n1", "status")["running"])
     until("n1 is a replica", lambda: sorted(roles(lab)) == ["P", "U", "U"])
