@@ -85,10 +85,11 @@ class LabWatchdog:
         now = time.monotonic()
         match words:
             case ["timeout", seconds]:
-                armed = self._deadline != float("inf")
+                boot = power.read(self._directory).boot_id
+                armed = self._deadline != float("inf") and boot == self._boot
                 self._timeout = float(seconds)
                 self._deadline = self._deadline if armed else now + self._timeout
-                self._boot = power.read(self._directory).boot_id
+                self._boot = boot
             case ["feed"] if self._deadline != float("inf"):
                 self._deadline = now + self._timeout
             case ["stop"]:
