@@ -85,6 +85,7 @@ def _remove_cgroup(cgroup: Path) -> None:
     """Remove a cgroup. Processes that have just died keep it busy for a moment, so try again."""
     deadline = time.monotonic() + KILL_TIMEOUT_S
     while cgroup.exists():
+        _kill(cgroup)  # a child of a killed `lab up` may have joined since the first kill
         try:
             for directory, _, _ in os.walk(cgroup, topdown=False):
                 Path(directory).rmdir()

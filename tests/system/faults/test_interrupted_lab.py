@@ -1,5 +1,6 @@
 """`lab up` killed at any moment: `lab down` removes what there is of it, whatever that is."""
 
+import signal
 import subprocess
 import sys
 from collections.abc import Callable
@@ -7,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from clusterctl.lab import plan
+from clusterctl.lab import down, plan
 from tests.support.faults import marks
 from tests.support.lab.lab_under_test import SOURCE, clusterctl, eventually
 
@@ -42,6 +43,20 @@ def test_down_after_a_kill_leaves_nothing(moment: str, tmp_path: Path) -> None:
     lab = plan.load(directory)
     clusterctl("lab", "down", "--dir", str(directory))
     assert _left(lab) == []
+
+
+def test_a_process_that_joins_the_cgroup_late_is_killed_too(tmp_path: Path) -> None:
+    cgroup = plan.find_cgroup_root() / plan.cgroup_name(tmp_path)
+    cgroup.mkdir()
+    late = subprocess.Popen(["sleep", "600"])
+    try:
+        (cgroup / "cgroup.procs").write_text(str(late.pid))
+        down._remove_cgroup(cgroup)
+        assert (cgroup.exists(), late.wait(60)) == (False, -signal.SIGKILL)
+    finally:
+        late.kill()
+        late.wait(60)
+        down._remove_cgroup(cgroup)
 
 
 def _left(lab: plan.Plan) -> list[str]:
