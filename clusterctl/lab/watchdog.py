@@ -11,6 +11,7 @@ import os
 import socket
 import time
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from pathlib import Path
 
 from clusterctl.lab import power
@@ -67,10 +68,9 @@ class LabWatchdog:
     async def _wait(self) -> None:
         self._changed.clear()
         left = self._deadline - time.monotonic()
-        if left == float("inf"):
-            await self._changed.wait()
-        else:
-            await asyncio.sleep(max(0.0, left))
+        with suppress(TimeoutError):
+            async with asyncio.timeout(None if left == float("inf") else left):
+                await self._changed.wait()
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:

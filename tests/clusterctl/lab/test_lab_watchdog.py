@@ -10,9 +10,12 @@ from clusterctl.lab import power, watchdog
 from tests.support.simulator.virtual_time import SimLoop
 
 
-@pytest.mark.parametrize(("second_boot", "expires_at"), [("first", 3.0), ("next", 5.5)])
+@pytest.mark.parametrize(
+    ("first_timeout", "second_boot", "expires_at"),
+    [("3", "first", 3.0), ("3", "next", 5.5), ("60", "next", 5.5)],
+)
 def test_arming_restarts_the_timer_only_in_a_new_boot(
-    tmp_path, monkeypatch, second_boot, expires_at
+    tmp_path, monkeypatch, first_timeout, second_boot, expires_at
 ) -> None:
     offs = []
 
@@ -22,9 +25,9 @@ def test_arming_restarts_the_timer_only_in_a_new_boot(
     async def story() -> None:
         device = watchdog.LabWatchdog(tmp_path, "n1", power_off)
         running = asyncio.create_task(device.run())
-        for boot, pause_s in (("first", 2.5), (second_boot, 10.0)):
+        for boot, timeout, pause_s in (("first", first_timeout, 2.5), (second_boot, "3", 10.0)):
             power.write(tmp_path, power.Power(on=True, boot_id=boot))
-            device._take(["timeout", "3"])
+            device._take(["timeout", timeout])
             await asyncio.sleep(pause_s)
         running.cancel()
         await asyncio.wait([running])
