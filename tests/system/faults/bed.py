@@ -61,6 +61,10 @@ class Bed:
         self.status()
         return self._last_owner.get(group, "") or self.servers[0]
 
+    def last_owners(self) -> set[str]:
+        """The servers that owned a group when the store last answered."""
+        return set(self._last_owner.values()) - {""}
+
     def pick(self, rng: random.Random) -> str:
         """One server: most often an owner, else any, the coordinator, or the store's leader."""
         status = self.status()
@@ -116,6 +120,10 @@ class Bed:
 
     def running(self, server: str) -> bool:
         return power.read(self.plan.node_directory(server)).running
+
+    def boot_id(self, server: str) -> str:
+        """Of a server that runs or has crashed."""
+        return power.read(self.plan.node_directory(server)).boot_id
 
     def boots(self, server: str) -> int:
         """How often the server has been switched on."""

@@ -11,6 +11,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -66,7 +67,6 @@ class Campaign:
         self._clients = [SpecClient(n, cluster.lab.directory, self.write) for n in CLIENTS]
         self._waited_for = ""
         self._left_down: dict[str, int] = {}  # by this round's faults, after so many boots
-        self._may_bypass = False  # the operator has restored the quorum in this round
         self._judged = [0, 0]  # where the last two rounds began, in lines
         self._machine: subprocess.Popen[bytes] | None = None
         self._tails: list[tuple[Callable[[str, Tail], object], str, Tail]] = []
@@ -120,7 +120,6 @@ class Campaign:
         self._judged = [self._judged[1], len(self.cluster.whole_history())]
         self.write(note("round_begun", round=planned.number, servers=len(self.bed.servers)))
         self._left_down.clear()
-        self._may_bypass = False
         self._do(planned)
         self.write(note("all_healed", round=planned.number))
         healed = time.monotonic()
@@ -251,7 +250,6 @@ class Campaign:
                     self._start_the_pair()
                 else:
                     self._restore_the_quorum()
-                    self._bypass_the_barrier(what)
             time.sleep(LOOK_EVERY_S)
 
     def _switch_on_idle_ones(self) -> None:
@@ -283,20 +281,23 @@ class Campaign:
         lacking = bed.majority - (len(bed.servers) - len(down))
         if lacking > 0:
             self._left_down.clear()
-            self._may_bypass = True
             self._say(f"  an operator switches on {' and '.join(down[:lacking])}")
             self.write(note("quorum_restored", servers=down[:lacking]))
-            for name in down[:lacking]:
+            ended = {name: bed.boot_id(name) for name in down[:lacking]}
+            for name in ended:
                 bed.power_on(name)
+            if bed.last_owners() <= set(down):
+                self._bypass_the_barrier(ended)
 
-    def _bypass_the_barrier(self, what: str) -> None:
-        """If no owner survived the loss of the quorum, the cluster is in a cold start. It then
-        waits a minute for the servers that the operator has left off."""
-        if self._may_bypass and "startup barrier" in what:
-            self._say("  an operator bypasses the startup barrier")
-            answer = self.cluster.ctl("barrier", "bypass", "--timeout", "10s", check=False)
-            self.write(note("barrier_bypassed", status=answer.status))
-            self._may_bypass = answer.status != 0
+    def _bypass_the_barrier(self, ended_boots: dict[str, str]) -> None:
+        """Without a surviving owner, the cluster waits a minute for the servers that are still off.
+        A bypass counts only for agents that already have a session."""
+        with suppress(AssertionError):  # the round then fails, because the server is not online
+            for name, boot in ended_boots.items():
+                self.cluster.wait_new_boot(name, boot)
+        self._say("  an operator bypasses the startup barrier")
+        answer = self.cluster.ctl("barrier", "bypass", "--timeout", "30s", check=False)
+        self.write(note("barrier_bypassed", status=answer.status))
 
     def _not_well(self, members: set[str]) -> str:
         status = self.bed.status()

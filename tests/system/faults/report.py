@@ -65,6 +65,8 @@ def _head(
     if restored := told(history, "quorum_restored"):
         yield "Times that crashes cost the quorum, so that an operator had to switch a server on:"
         yield f"{len(restored)}."
+    if bypassed := told(history, "barrier_bypassed"):
+        yield f"Times that the operator then bypassed the startup barrier: {len(bypassed)}."
     if about.picture:
         yield ""
         yield f"![Who ran what, what was broken, what was away]({about.picture})"

@@ -176,6 +176,8 @@ def test_the_operator_helps_only_when_crashes_have_cost_the_quorum(tmp_path, mon
     assert any(off.server == "n2" and off.t > helped.t for off in offs), "the cluster fenced n2"
     page = report.write(report.About(3, 1, "abc", "make faults", ""), found)
     assert "an operator had to switch a server on:\n1." in page
+    assert [line.more["status"] for line in told(found, "barrier_bypassed")] == [0]
+    assert "bypassed the startup barrier: 1." in page
 
 
 @pytest.mark.long
