@@ -292,7 +292,7 @@ class Campaign:
     def _bypass_the_barrier(self, ended_boots: dict[str, str]) -> None:
         """Without a surviving owner, the cluster waits a minute for the servers that are still off.
         A bypass counts only for agents that already have a session."""
-        with suppress(AssertionError):  # the round then fails, because the server is not online
+        with suppress(AssertionError):  # the round's own deadline judges a late server
             for name, boot in ended_boots.items():
                 self.cluster.wait_new_boot(name, boot)
         self._say("  an operator bypasses the startup barrier")

@@ -65,7 +65,7 @@ def _head(
     if restored := told(history, "quorum_restored"):
         yield "Times that crashes cost the quorum, so that an operator had to switch a server on:"
         yield f"{len(restored)}."
-    if bypassed := told(history, "barrier_bypassed"):
+    if bypassed := [one for one in told(history, "barrier_bypassed") if not one.more["status"]]:
         yield f"Times that the operator then bypassed the startup barrier: {len(bypassed)}."
     if about.picture:
         yield ""
