@@ -125,3 +125,50 @@ async def test_another_order_replaces_a_waiting_reset(action, told, event, monke
     await LocalLoop(state, lambda _: None)._reset(outdated)
     assert machine.told == told
     assert [name for name, _ in state.events.events] == ["machine_reset", event]
+
+
+WAITING = ResetSelf("group b cannot be stopped: it hangs", tell_first=True)
+
+
+async def test_a_waiting_reset_goes_ahead_without_a_snapshot(monkeypatch) -> None:
+    state = World().agent("n1")
+    state.machine = machine = Recording("n1")
+    monkeypatch.setattr(state, "snapshot", lambda: None)
+    assert not await LocalLoop(state, lambda _: None)._reset(WAITING)
+    assert machine.told == [("reset", WAITING.reason)]
+
+
+@pytest.mark.parametrize("key", [KEYS.group("b"), KEYS.store_life], ids=["ownership", "store"])
+async def test_an_unreadable_record_cancels_a_waiting_reset(key, monkeypatch) -> None:
+    state = World().agent("n1")
+    state.machine = machine = Recording("n1")
+    scene = Scene().group("b").own("n1", "b", releasing=True)
+    scene.local("b", Phase.STOPPING, stuck="it hangs")
+    assert WAITING in scene.decide().effects
+    scene.unreadable.add(key)
+    monkeypatch.setattr(state, "snapshot", scene.snapshot)
+    assert await LocalLoop(state, lambda _: None)._reset(WAITING)
+    assert machine.told == []
+
+
+async def test_a_cancelled_reset_discards_the_other_orders_of_its_decision(monkeypatch) -> None:
+    state = World().agent("n1")
+    state.machine = Recording("n1")
+    scene = Scene().group("b").own("n1", releasing=True).own("n1", "b", releasing=True)
+    for group in ("b", "web"):
+        scene.local(group, Phase.STOPPING, stuck="it hangs")
+    assert len([one for one in scene.decide().effects if isinstance(one, ResetSelf)]) == 2
+    monkeypatch.setattr(state, "snapshot", scene.snapshot)
+
+    async def both_stop(_limit_s: float) -> None:
+        scene.local("b", Phase.OFFLINE).local("web", Phase.OFFLINE)
+
+    rounds: asyncio.Queue[object] = asyncio.Queue()
+    loop = LocalLoop(state, rounds.put_nowait)
+    loop.until_stored = both_stop
+    task = asyncio.create_task(loop.run())
+    async with asyncio.timeout(10):
+        for _ in range(2):
+            await rounds.get()
+    task.cancel()
+    assert [name for name, _ in state.events.events] == ["machine_reset", "machine_reset_cancelled"]
