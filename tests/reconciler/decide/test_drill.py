@@ -176,6 +176,16 @@ def test_a_drill_of_one_level_tries_no_other_and_voids_only_that() -> None:
     assert levels_to_try(scene.snapshot(), "n3") == range(2)
 
 
+def test_a_power_off_without_a_result_voids_the_level_too() -> None:
+    """The coordinator cannot tell whether the device hung or no command was sent."""
+    scene = of_level(1)
+    scene.store(scene.decide())
+    for seconds in range(0, 300, 10):
+        scene.at(seconds).store(scene.decide())
+    assert "did not report a result" in drill(scene).detail
+    assert drilled_levels(scene.snapshot(), "n3") == (0,)
+
+
 def test_a_level_that_does_not_exist_is_refused() -> None:
     text = "n3 has no fence level 2; its last one is 1: clusterctl fence status"
     assert result(of_level(2).decide()) == (FAILED, text)
