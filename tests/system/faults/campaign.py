@@ -250,6 +250,8 @@ class Campaign:
                     self._start_the_pair()
                 else:
                     self._restore_the_quorum()
+                if time.monotonic() > deadline:  # the operator's help can block
+                    return what
             time.sleep(LOOK_EVERY_S)
 
     def _switch_on_idle_ones(self) -> None:

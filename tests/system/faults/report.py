@@ -65,8 +65,10 @@ def _head(
     if restored := told(history, "quorum_restored"):
         yield "Times that crashes cost the quorum, so that an operator had to switch a server on:"
         yield f"{len(restored)}."
-    if bypassed := [one for one in told(history, "barrier_bypassed") if not one.more["status"]]:
-        yield f"Times that the operator then bypassed the startup barrier: {len(bypassed)}."
+    if bypasses := told(history, "barrier_bypassed"):
+        done = sum(not one.more["status"] for one in bypasses)
+        yield f"Times that the operator then bypassed the startup barrier: {done}."
+        yield f"Bypasses that failed: {len(bypasses) - done}."
     if about.picture:
         yield ""
         yield f"![Who ran what, what was broken, what was away]({about.picture})"

@@ -177,7 +177,7 @@ def test_the_operator_helps_only_when_crashes_have_cost_the_quorum(tmp_path, mon
     page = report.write(report.About(3, 1, "abc", "make faults", ""), found)
     assert "an operator had to switch a server on:\n1." in page
     assert [line.more["status"] for line in told(found, "barrier_bypassed")] == [0]
-    assert "bypassed the startup barrier: 1." in page
+    assert "bypassed the startup barrier: 1.\nBypasses that failed: 0." in page
 
 
 @pytest.mark.long
