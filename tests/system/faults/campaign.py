@@ -251,7 +251,7 @@ class Campaign:
                 else:
                     self._restore_the_quorum()
                 if time.monotonic() > deadline:  # the operator's help can block
-                    return what
+                    return f"{what} (at the last look before the deadline)"
             time.sleep(LOOK_EVERY_S)
 
     def _switch_on_idle_ones(self) -> None:

@@ -4,6 +4,7 @@ import itertools
 from collections import Counter
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from xml.etree import ElementTree as ET
 
 import pytest
@@ -12,7 +13,7 @@ from tests.support.faults import checks
 from tests.support.faults.cluster_under_test import complete_events
 from tests.support.faults.history import MACHINE, Line, told
 from tests.support.lab.lab_under_test import missing
-from tests.system.faults import recovery, report, timeline
+from tests.system.faults import campaign, recovery, report, timeline
 from tests.system.faults.__main__ import run
 from tests.system.faults.checks_setup import life, said
 from tests.system.faults.kinds.kind import all_kinds
@@ -138,6 +139,27 @@ def test_events_are_read_past_a_line_that_a_full_disk_has_truncated(tmp_path: Pa
     file = tmp_path / "events.jsonl"
     file.write_bytes(b'{"name":"a"}\n{"name":"\xc3\n{"name":"b"}\n{"name":')
     assert complete_events(file) == [{"name": "a"}, {"name": "b"}]
+
+
+@pytest.mark.parametrize(("help_s", "is_late"), [(30.0, False), (120.0, True)])
+def test_the_operators_help_counts_towards_the_deadline(help_s, is_late, monkeypatch) -> None:
+    helped = []
+    clock = SimpleNamespace(monotonic=lambda: sum(helped), sleep=lambda _: None)
+    monkeypatch.setattr(campaign, "time", clock)
+    running = SimpleNamespace(
+        bed=SimpleNamespace(is_pair=False),
+        write=lambda _: None,
+        _not_well=lambda _: "" if helped else "no quorum",
+        _switch_on_idle_ones=lambda: None,
+        _restore_the_quorum=lambda: helped.append(help_s),
+    )
+    assert ("no quorum" in campaign.Campaign._wait_whole(running, 90.0)) is is_late
+
+
+def test_the_report_counts_failed_bypasses_separately() -> None:
+    bypasses = [said(99, "barrier_bypassed", status=status) for status in (0, 1, 1)]
+    page = report.write(report.About(3, 1, "abc", "make faults", ""), faulty_history() + bypasses)
+    assert "startup barrier: 1.\nBypasses that failed: 2." in page
 
 
 @pytest.mark.long
