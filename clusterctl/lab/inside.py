@@ -183,6 +183,21 @@ def press(lab: plan.Plan, nodes: Sequence[plan.Node], action: str) -> None:
 
     Unlike a BMC, this function waits until the servers have booted.
     """
+    _switch(lab, nodes, action)
+    if action in ("on", "reset"):
+        _wait_for_systemd(lab, [node for node in nodes if lab.boots_systemd(node)])
+
+
+def power_on(lab: plan.Plan, node: plan.Node) -> None:
+    """Boot a server that is off or has crashed."""
+    state = power.read(lab.node_directory(node.name))
+    if state.on and not state.running:
+        _switch(lab, [node], "reset")
+    # A server that has just powered itself off briefly looks crashed, and a reset leaves it off.
+    press(lab, [node], "on")
+
+
+def _switch(lab: plan.Plan, nodes: Sequence[plan.Node], action: str) -> None:
     # A lab runs the code that created it. Up to 0.2.0, the program was in `power`.
     module = "switch" if Path(lab.source, "clusterctl/lab/switch.py").exists() else "power"
     program = [lab.python, "-S", "-m", f"clusterctl.lab.{module}", str(lab.directory)]
@@ -204,8 +219,6 @@ def press(lab: plan.Plan, nodes: Sequence[plan.Node], action: str) -> None:
             failures.append(errors.strip())
     if failures:
         raise plan.LabError("; ".join(failures))
-    if action in ("on", "reset"):
-        _wait_for_systemd(lab, [node for node in nodes if lab.boots_systemd(node)])
 
 
 def _wait_for_systemd(lab: plan.Plan, nodes: Sequence[plan.Node]) -> None:

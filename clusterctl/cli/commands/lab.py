@@ -245,12 +245,11 @@ def lab_power(server: str, action: str, directory: Path | None, output: str) -> 
 
     lab = _lab(directory)
     node = lab.server(server)
-    state = power.read(lab.node_directory(server))
-    if action == "on" and state.on and not state.running:
-        action = "reset"
-    if action != "status":
+    if action == "on":
+        inside.power_on(lab, node)
+    elif action != "status":
         inside.press(lab, [node], action)
-        state = power.read(lab.node_directory(server))
+    state = power.read(lab.node_directory(server))
     word = "on" if state.on else "off"
     data = {"server": server, "power": word, "running": state.running}
     crashed = ", but it has crashed" if state.on and not state.running else ""
