@@ -1,4 +1,4 @@
-"""`lab power SERVER on` boots a server exactly once, however it has stopped."""
+"""`lab power SERVER on` boots a server that is off, has crashed, or is just powering off."""
 
 import os
 from types import SimpleNamespace
