@@ -351,9 +351,8 @@ def _group(
 ) -> tuple[GroupPlan, GroupCase]:
     stored = snapshot.ownerships.get(name)
     record = stored.record if stored else None
-    failures = (
-        () if plain_name(name) in operations.cleared else new_failures(snapshot, record, name)
-    )
+    is_cleared = plain_name(name) in operations.cleared
+    failures = () if is_cleared else new_failures(snapshot, record, name)
     case = GroupCase(
         snapshot=snapshot,
         keys=keys,
@@ -361,6 +360,7 @@ def _group(
         spec=snapshot.specs.groups[name].spec,
         record=record,
         failures=failures,
+        is_cleared=is_cleared,
         operation=operation_for(snapshot, name, operations.ended),
         blocked=blocked,
         barrier=barrier,

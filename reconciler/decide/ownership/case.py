@@ -7,6 +7,7 @@ from reconciler.decide.actions import Reason, Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.memo import memoized
 from reconciler.decide.mirrors.hybrid import partner_depends
+from reconciler.decide.ownership.lost_elections import lost_an_election
 from reconciler.decide.ownership.placement import Owners, Placing, rivals
 from reconciler.decide.ownership.relations import Places
 from reconciler.decide.ownership.retry import HOUR_S, STEADY_S, counted, repeated_losses
@@ -24,8 +25,8 @@ from reconciler.decide.records import (
     Proof,
     Verdict,
 )
-from reconciler.decide.roles.instances import eligibility_keys, has_one_primary, score
-from reconciler.decide.servers.membership import same_sessions, session_of, unreadable
+from reconciler.decide.roles.instances import eligibility_keys
+from reconciler.decide.servers.membership import same_sessions, unreadable
 from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import is_recent
@@ -65,6 +66,7 @@ class GroupCase:
     planned: Owners | None = None  # owners after this decision, as far as it is made
     places: Places | None = None  # the same for groups with colocation or anti-affinity
     unanswered: tuple[str, ...] = ()  # silent servers that did not answer through the store
+    is_cleared: bool = False  # an operator's `clear` is part of this decision
 
     @property
     def owner(self) -> str | None:
@@ -113,7 +115,7 @@ def _last_failure(snapshot: Snapshot, record: Ownership) -> Failure | None:
     given_up = release.record if release and release.record.epoch == record.epoch else None
     ran_s = max(0.0, snapshot.wall - record.since_wall)
     if given_up is not None and given_up.cause_code is CauseCode.FAILED:
-        if _lost_an_election(snapshot, record):
+        if lost_an_election(snapshot, record):
             return None
         return Failure(
             server=given_up.server,
@@ -144,19 +146,6 @@ def _last_failure(snapshot: Snapshot, record: Ownership) -> Failure | None:
         ran_s=ran_s,
         while_starting=None if stuck else _was_starting(status, record.epoch, restarted=restarted),
     )
-
-
-def _lost_an_election(snapshot: Snapshot, record: Ownership) -> bool:
-    """Return whether the resource agent refused a promotion, and has named a better server."""
-    group, owner = record.group, record.owner or ""
-    status = snapshot.group_status.get((owner, group))
-    if not has_one_primary(snapshot, group) or status is None or status.epoch != record.epoch:
-        return False
-    scores = {name: score(snapshot, group, name) for name in snapshot.specs.servers_of(group)}
-    own = scores.pop(owner, None)
-    live = (points for name, points in scores.items() if session_of(snapshot, name) is not None)
-    best = max((points for points in live if points is not None), default=-1.0)
-    return not status.proven and own is not None and best > max(own, 0.0)
 
 
 def reported_phase(case: GroupCase, verdict: Verdict) -> Phase:

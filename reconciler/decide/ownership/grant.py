@@ -26,6 +26,7 @@ from reconciler.decide.ownership.instance_needs import (
     partner_epochs,
     wait_for_instances,
 )
+from reconciler.decide.ownership.lost_elections import lost_elections, next_election
 from reconciler.decide.ownership.placement import availability, candidates, choose
 from reconciler.decide.ownership.question import ask
 from reconciler.decide.ownership.relations import ruled_out
@@ -223,6 +224,9 @@ def grant(
         return claimed
     previous = record.owner or record.previous_owner
     choice = _staying(case, record, proof, _choose(case, record, leaving, previous))
+    is_asked = operation is not None or case.is_cleared
+    lost = 0 if is_asked else lost_elections(snapshot, record, case.failures)
+    choice = replace(choice, due_wall=max(choice.due_wall, next_election(snapshot, record, lost)))
     found, chosen = choice.found, choice.chosen
     if (left := _left_to_operator(case, record, proof, cause, choice)) is not None:
         return left
@@ -261,6 +265,7 @@ def grant(
         withheld=withheld,
         started_after=partner_epochs(snapshot, case.name),
         is_forced=(is_forced and has_one_primary(snapshot, case.name)) or None,
+        lost_elections=lost or None,
     )
     reason = Reason.of(
         "group_granted",

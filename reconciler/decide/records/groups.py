@@ -111,6 +111,7 @@ class Ownership(CausedRecord):
     is_forced: bool | None = None  # an admin chose the owner, and accepted the loss of commits
     adopting: bool | None = None
     left_on: str | None = None
+    lost_elections: int | None = None  # in a row, before this grant; see `ownership.lost_elections`
 
     @field_validator("schema_number", mode="before")
     @classmethod

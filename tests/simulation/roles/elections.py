@@ -11,6 +11,7 @@ from tests.simulation.roles.steps import (
     begin,
     change_group,
     kill,
+    place,
     promote_by_hand,
     reach,
     roles,
@@ -24,6 +25,7 @@ from tests.support.simulator.play import until
 from tests.support.simulator.scenarios import ask, blocked, expect
 
 ELECTING = replace(ROLES, elects=True)
+EXCLUSIVE = replace(ROLES, exclusive=True)
 
 
 async def confirm_fence(cluster: SimCluster, server: str) -> None:
@@ -218,7 +220,43 @@ async def blocked_group_is_stopped_and_started(cluster: SimCluster) -> None:
     await reach(cluster, "-RP", "n3")
 
 
+async def _refusals_back_off(cluster: SimCluster) -> None:
+    """The others name n2 in turn, which is reserved for b. Each refusal restarts a replica."""
+    await begin(cluster)
+    change_group(cluster, "a", failover={}, finalAction="stop-group")
+    await asyncio.sleep(3.0)
+    cluster.world.database.positions["n2"] = 1
+    cluster.set_power("n1", False)
+    await until_told(cluster, "n2 has more data; the next attempt is at")
+    await stays(cluster, lambda: "P" in roles(cluster), "a primary", 80.0)
+    tries = [one for one in actions(cluster) if one.startswith("promote")]
+    expect(len(tries) <= 8, f"two attempts, then after 1, 2, 4, 8, 16 and 32 s: {tries}")
+    expect(roles(cluster) == "RRR", f"no final action has stopped the group: {roles(cluster)}")
+    await succeed(cluster, OperationKind.STOP, "group/b")
+
+
+async def replica_with_most_data_may_not_run_the_group(cluster: SimCluster) -> None:
+    await _refusals_back_off(cluster)
+    await reach(cluster, "RPR", "n2", within_s=70.0)
+    cluster.world.database.positions = {"n3": 1}
+    cluster.world.database.scores |= {"n1": "990", "n3": "5"}
+    await asyncio.sleep(15.0)
+    cluster.world.database.actions.clear()
+    cluster.set_power("n2", False)
+    await until(cluster, lambda: place(cluster) == "n3", "a new election", within_s=10.0)
+    expect(actions(cluster)[0] == "promote n1", f"the score decides: {actions(cluster)}")
+
+
+async def clear_ends_the_backoff_of_refusals(cluster: SimCluster) -> None:
+    await _refusals_back_off(cluster)
+    await stays(cluster, lambda: roles(cluster), "every role", 5.0)
+    await succeed(cluster, OperationKind.CLEAR)
+    await reach(cluster, "RPR", "n2", within_s=5.0)
+
+
 STORIES = (
+    (replica_with_most_data_may_not_run_the_group, EXCLUSIVE),
+    (clear_ends_the_backoff_of_refusals, EXCLUSIVE),
     (successor_was_promoted_while_its_agent_restarted, ROLES),
     (replica_was_promoted_while_its_agent_restarted, ROLES),
     (replica_dies_between_the_grant_and_the_promotion, ELECTING),

@@ -3,7 +3,7 @@
 import asyncio
 from dataclasses import replace
 
-from reconciler.decide.records import OperationKind
+from reconciler.decide.records import FailureKind, OperationKind
 from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.records.roles import Intent
 from tests.simulation.roles.steps import (
@@ -30,7 +30,15 @@ from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.instances import TIMEOUT_S
 from tests.support.simulator.play import never, until
 from tests.support.simulator.restoring import FIRST, back_up, restore, say_restored
-from tests.support.simulator.scenarios import ask, blocked, expect, isolate, ownership, rejoin
+from tests.support.simulator.scenarios import (
+    ask,
+    blocked,
+    expect,
+    isolate,
+    ownership,
+    rejoin,
+    verdict,
+)
 
 MOVE = OperationKind.MOVE
 DECEIVED = replace(ROLES, deceives=True)
@@ -295,6 +303,24 @@ async def agent_refuses_a_promotion(cluster: SimCluster) -> None:
     await until(cluster, lambda: place(cluster) == "n3", "n3 is promoted", within_s=5.0)
     await reach(cluster, "RRP", "n3")
     expect(actions(cluster).count("promote n2") == 1, f"n2 is tried once: {actions(cluster)}")
+    expect(not _failed_on(cluster), f"the refusal is no failure: {_failed_on(cluster)}")
+
+
+async def agent_refuses_a_promotion_after_a_failure(cluster: SimCluster) -> None:
+    """The failure of the primary counts, but not the election that follows it."""
+    await begin(cluster)
+    cluster.world.database.positions["n3"] = 1
+    cluster.world.hosts["n1"].failing_starts = True
+    cluster.world.stop_resource("n1", "a-1", "itself")
+    await until(cluster, lambda: place(cluster) == "n3", "n3 is promoted", within_s=60.0)
+    expect("promote n2" in actions(cluster), f"n2 is tried first: {actions(cluster)}")
+    expect(_failed_on(cluster) == ["n1"], f"only n1 has failed: {_failed_on(cluster)}")
+
+
+def _failed_on(cluster: SimCluster) -> list[str]:
+    found = verdict(cluster, "a")
+    failures = found.failures if found else ()
+    return [one.server for one in failures if one.kind is not FailureKind.LOST]
 
 
 async def replica_is_promoted_by_hand(cluster: SimCluster) -> None:
@@ -584,6 +610,7 @@ STORIES = (
     (primary_misses_a_notification, ROLES),
     (agent_of_a_replica_hangs_in_a_change, ROLES),
     (agent_refuses_a_promotion, ROLES),
+    (agent_refuses_a_promotion_after_a_failure, ROLES),
     (replica_is_promoted_by_hand, ROLES),
     (replica_promoted_by_hand_gives_scores, ROLES),
     (replica_promoted_by_hand_is_not_elected, ROLES),

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.simulation.roles import by_hand, elections, failures, first_primary, operations, restores
+from tests.simulation.roles.steps import ROLES
 from tests.support.simulator.chaos import run_seed
 from tests.support.simulator.play import Story, play
 from tests.support.simulator.variants import Variant
@@ -30,6 +31,7 @@ QUICK = (
     elections.replica_was_promoted_while_its_agent_restarted,
     elections.destination_was_promoted_by_hand,
     elections.replica_has_restarted_since_the_loss,
+    elections.replica_with_most_data_may_not_run_the_group,
 )
 CASES = [
     pytest.param(
@@ -72,3 +74,12 @@ def test_a_forced_start_after_a_restore_succeeds_once_its_server_has_booted() ->
 @pytest.mark.long
 def test_a_server_stops_in_time_after_a_false_report_during_a_short_cut() -> None:
     assert run_seed(126444146, 5, roles=True).violation is None
+
+
+def test_a_refusal_is_no_failure_if_its_release_precedes_its_status() -> None:
+    assert play(7, failures.agent_refuses_a_promotion, variant=ROLES).violation is None
+
+
+@pytest.mark.long
+def test_refused_promotions_back_off_on_five_servers() -> None:
+    assert run_seed(51621037, 5, roles=True).violation is None
