@@ -7,7 +7,7 @@ from reconciler.decide.actions import Reason, Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.memo import memoized
 from reconciler.decide.mirrors.hybrid import partner_depends
-from reconciler.decide.ownership.lost_elections import lost_an_election
+from reconciler.decide.ownership.lost_elections import election_loser
 from reconciler.decide.ownership.placement import Owners, Placing, rivals
 from reconciler.decide.ownership.relations import Places
 from reconciler.decide.ownership.retry import HOUR_S, STEADY_S, counted, repeated_losses
@@ -115,7 +115,7 @@ def _last_failure(snapshot: Snapshot, record: Ownership) -> Failure | None:
     given_up = release.record if release and release.record.epoch == record.epoch else None
     ran_s = max(0.0, snapshot.wall - record.since_wall)
     if given_up is not None and given_up.cause_code is CauseCode.FAILED:
-        if lost_an_election(snapshot, record):
+        if election_loser(snapshot, record) is not None:
             return None
         return Failure(
             server=given_up.server,
@@ -262,6 +262,7 @@ def verdict_of(
     stranded: bool = False,
     is_hint: bool = False,
 ) -> Verdict:
+    record = case.record
     return Verdict(
         group=case.name,
         phase=phase,
@@ -272,6 +273,7 @@ def verdict_of(
         next_try_wall=next_try_wall,
         stranded=stranded,
         is_hint=is_hint,
+        lost_election=record.epoch if record and election_loser(case.snapshot, record) else None,
     )
 
 

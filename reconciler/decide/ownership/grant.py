@@ -4,6 +4,7 @@ Invariant: each assignment (grant) starts a new epoch. Its transaction checks th
 store session is unchanged.
 """
 
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
@@ -224,9 +225,6 @@ def grant(
         return claimed
     previous = record.owner or record.previous_owner
     choice = _staying(case, record, proof, _choose(case, record, leaving, previous))
-    is_asked = operation is not None or case.is_cleared
-    lost = 0 if is_asked else lost_elections(snapshot, record, case.failures)
-    choice = replace(choice, due_wall=max(choice.due_wall, next_election(snapshot, record, lost)))
     found, chosen = choice.found, choice.chosen
     if (left := _left_to_operator(case, record, proof, cause, choice)) is not None:
         return left
@@ -235,7 +233,10 @@ def grant(
     session = session_of(snapshot, chosen.server) if chosen else None
     if chosen is None or session is None:
         return _no_server(case, cause, found)
-    if (later := _not_yet(case, cause, choice)) is not None:
+    is_asked = operation is not None or case.is_cleared
+    lost = Counter[str]() if is_asked else lost_elections(snapshot, record, case.failures)
+    due = max(choice.due_wall, next_election(record, lost, chosen.server, snapshot.wall))
+    if (later := _not_yet(case, cause, replace(choice, due_wall=due))) is not None:
         return later
     if without := started_without(snapshot, case.name):
         cause = replace(
@@ -265,7 +266,7 @@ def grant(
         withheld=withheld,
         started_after=partner_epochs(snapshot, case.name),
         is_forced=(is_forced and has_one_primary(snapshot, case.name)) or None,
-        lost_elections=lost or None,
+        lost_elections=dict(lost) or None,
     )
     reason = Reason.of(
         "group_granted",

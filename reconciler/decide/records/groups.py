@@ -111,7 +111,7 @@ class Ownership(CausedRecord):
     is_forced: bool | None = None  # an admin chose the owner, and accepted the loss of commits
     adopting: bool | None = None
     left_on: str | None = None
-    lost_elections: int | None = None  # in a row, before this grant; see `ownership.lost_elections`
+    lost_elections: dict[str, int] | None = None  # by server; see `ownership.lost_elections`
 
     @field_validator("schema_number", mode="before")
     @classmethod
@@ -211,6 +211,7 @@ class Verdict(Record):
     next_try_wall: float = 0.0
     stranded: bool = False
     is_hint: bool = False
+    lost_election: int | None = None  # the epoch that ended so; see `ownership.lost_elections`
     waits_since_wall: float = 0.0
     cut_off: str = ""
 

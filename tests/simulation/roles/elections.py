@@ -10,11 +10,13 @@ from tests.simulation.roles.steps import (
     actions,
     begin,
     change_group,
+    failed_on,
     kill,
     place,
     promote_by_hand,
     reach,
     roles,
+    set_score,
     stays,
     succeed,
     until_action,
@@ -223,21 +225,21 @@ async def blocked_group_is_stopped_and_started(cluster: SimCluster) -> None:
 async def _refusals_back_off(cluster: SimCluster) -> None:
     """The others name n2 in turn, which is reserved for b. Each refusal restarts a replica."""
     await begin(cluster)
-    change_group(cluster, "a", failover={}, finalAction="stop-group")
+    change_group(cluster, "a", failover={"maxFailures": 1}, finalAction="stop-group")
     await asyncio.sleep(3.0)
     cluster.world.database.positions["n2"] = 1
     cluster.set_power("n1", False)
     await until_told(cluster, "n2 has more data; the next attempt is at")
     await stays(cluster, lambda: "P" in roles(cluster), "a primary", 80.0)
     tries = [one for one in actions(cluster) if one.startswith("promote")]
-    expect(len(tries) <= 8, f"two attempts, then after 1, 2, 4, 8, 16 and 32 s: {tries}")
+    expect(len(tries) <= 8, f"the backoff doubles: {tries}")
     expect(roles(cluster) == "RRR", f"no final action has stopped the group: {roles(cluster)}")
-    await succeed(cluster, OperationKind.STOP, "group/b")
 
 
 async def replica_with_most_data_may_not_run_the_group(cluster: SimCluster) -> None:
     await _refusals_back_off(cluster)
-    await reach(cluster, "RPR", "n2", within_s=70.0)
+    await succeed(cluster, OperationKind.STOP, "group/b")
+    await reach(cluster, "RPR", "n2", within_s=5.0)
     cluster.world.database.positions = {"n3": 1}
     cluster.world.database.scores |= {"n1": "990", "n3": "5"}
     await asyncio.sleep(15.0)
@@ -247,16 +249,47 @@ async def replica_with_most_data_may_not_run_the_group(cluster: SimCluster) -> N
     expect(actions(cluster)[0] == "promote n1", f"the score decides: {actions(cluster)}")
 
 
-async def clear_ends_the_backoff_of_refusals(cluster: SimCluster) -> None:
+async def scores_change_during_the_backoff_of_refusals(cluster: SimCluster) -> None:
+    """The last refusal stays a lost election, and `clear` ends the wait."""
     await _refusals_back_off(cluster)
+    cluster.world.database.positions.clear()
+    set_score(cluster, "n2", "0")
     await stays(cluster, lambda: roles(cluster), "every role", 5.0)
+    expect(not failed_on(cluster), f"no refusal is a failure: {failed_on(cluster)}")
     await succeed(cluster, OperationKind.CLEAR)
-    await reach(cluster, "RPR", "n2", within_s=5.0)
+    await until(cluster, lambda: place(cluster) is not None, "a promotion", within_s=5.0)
+
+
+async def refusal_stops_a_group_with_manual_failover(cluster: SimCluster) -> None:
+    await begin(cluster)
+    change_group(cluster, "a", failover={"mode": "manual"})
+    await asyncio.sleep(3.0)
+    cluster.world.database.positions["n3"] = 1
+    await ask(cluster, OperationKind.MOVE, "group/a", "n2")
+    await reach(cluster, "---", None)
+    expect("promote n2" in actions(cluster), f"n2 has refused: {actions(cluster)}")
+    expect(not failed_on(cluster), f"the refusal is no failure: {failed_on(cluster)}")
+
+
+async def refusals_and_failures_alternate(cluster: SimCluster) -> None:
+    """n3 only loses elections, and n1 only fails. The simulator's `maxFailures` is far away."""
+    await begin(cluster)
+    change_group(cluster, "a", failover={"maxFailures": 100, "choice": "priority"})
+    await asyncio.sleep(3.0)
+    cluster.world.database.positions["n2"] = 1
+    cluster.world.hosts["n1"].failing_starts = True
+    cluster.world.stop_resource("n1", "a-1", "itself")
+    await until_action(cluster, "n3", "promote")
+    await asyncio.sleep(60.0)
+    tries = actions(cluster).count("promote n3")
+    expect(tries <= 8, f"n3 is tried with a backoff, not {tries} times")
 
 
 STORIES = (
     (replica_with_most_data_may_not_run_the_group, EXCLUSIVE),
-    (clear_ends_the_backoff_of_refusals, EXCLUSIVE),
+    (scores_change_during_the_backoff_of_refusals, EXCLUSIVE),
+    (refusal_stops_a_group_with_manual_failover, ROLES),
+    (refusals_and_failures_alternate, EXCLUSIVE),
     (successor_was_promoted_while_its_agent_restarted, ROLES),
     (replica_was_promoted_while_its_agent_restarted, ROLES),
     (replica_dies_between_the_grant_and_the_promotion, ELECTING),

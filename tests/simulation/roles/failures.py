@@ -3,13 +3,14 @@
 import asyncio
 from dataclasses import replace
 
-from reconciler.decide.records import FailureKind, OperationKind
+from reconciler.decide.records import OperationKind
 from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.records.roles import Intent
 from tests.simulation.roles.steps import (
     ROLES,
     actions,
     begin,
+    failed_on,
     instance,
     kill,
     lines_since,
@@ -37,7 +38,6 @@ from tests.support.simulator.scenarios import (
     isolate,
     ownership,
     rejoin,
-    verdict,
 )
 
 MOVE = OperationKind.MOVE
@@ -303,7 +303,7 @@ async def agent_refuses_a_promotion(cluster: SimCluster) -> None:
     await until(cluster, lambda: place(cluster) == "n3", "n3 is promoted", within_s=5.0)
     await reach(cluster, "RRP", "n3")
     expect(actions(cluster).count("promote n2") == 1, f"n2 is tried once: {actions(cluster)}")
-    expect(not _failed_on(cluster), f"the refusal is no failure: {_failed_on(cluster)}")
+    expect(not failed_on(cluster), f"the refusal is no failure: {failed_on(cluster)}")
 
 
 async def agent_refuses_a_promotion_after_a_failure(cluster: SimCluster) -> None:
@@ -314,13 +314,7 @@ async def agent_refuses_a_promotion_after_a_failure(cluster: SimCluster) -> None
     cluster.world.stop_resource("n1", "a-1", "itself")
     await until(cluster, lambda: place(cluster) == "n3", "n3 is promoted", within_s=60.0)
     expect("promote n2" in actions(cluster), f"n2 is tried first: {actions(cluster)}")
-    expect(_failed_on(cluster) == ["n1"], f"only n1 has failed: {_failed_on(cluster)}")
-
-
-def _failed_on(cluster: SimCluster) -> list[str]:
-    found = verdict(cluster, "a")
-    failures = found.failures if found else ()
-    return [one.server for one in failures if one.kind is not FailureKind.LOST]
+    expect(failed_on(cluster) == ["n1"], f"only n1 has failed: {failed_on(cluster)}")
 
 
 async def replica_is_promoted_by_hand(cluster: SimCluster) -> None:

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
-from reconciler.decide.records import GroupStatus, OperationKind, OperationPhase
+from reconciler.decide.records import FailureKind, GroupStatus, OperationKind, OperationPhase
 from reconciler.decide.records.agent_metadata import Attributes
 from specs.group import Group
 from specs.instances import ALL_PRIMARY, EVERYWHERE, PRIMARY_REPLICA, Runs, instance_name
@@ -99,6 +99,13 @@ def reasons(cluster: SimCluster, group: str = GROUP) -> str:
     item = cluster.world.state.get(cluster.keys.group_status(owner, group)) if owner else None
     reported = GroupStatus.from_bytes(item.value).reasons if item else ()
     return "; ".join((*(found.reasons if found else ()), *reported))
+
+
+def failed_on(cluster: SimCluster) -> list[str]:
+    """Return the servers of the failures that count against the group."""
+    found = verdict(cluster, GROUP)
+    failures = found.failures if found else ()
+    return [one.server for one in failures if one.kind is not FailureKind.LOST]
 
 
 async def until_told(
