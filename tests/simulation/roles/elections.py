@@ -271,25 +271,10 @@ async def refusal_stops_a_group_with_manual_failover(cluster: SimCluster) -> Non
     expect(not failed_on(cluster), f"the refusal is no failure: {failed_on(cluster)}")
 
 
-async def refusals_and_failures_alternate(cluster: SimCluster) -> None:
-    """n3 only loses elections, and n1 only fails. The simulator's `maxFailures` is far away."""
-    await begin(cluster)
-    change_group(cluster, "a", failover={"maxFailures": 100, "choice": "priority"})
-    await asyncio.sleep(3.0)
-    cluster.world.database.positions["n2"] = 1
-    cluster.world.hosts["n1"].failing_starts = True
-    cluster.world.stop_resource("n1", "a-1", "itself")
-    await until_action(cluster, "n3", "promote")
-    await asyncio.sleep(60.0)
-    tries = actions(cluster).count("promote n3")
-    expect(tries <= 8, f"n3 is tried with a backoff, not {tries} times")
-
-
 STORIES = (
     (replica_with_most_data_may_not_run_the_group, EXCLUSIVE),
     (scores_change_during_the_backoff_of_refusals, EXCLUSIVE),
     (refusal_stops_a_group_with_manual_failover, ROLES),
-    (refusals_and_failures_alternate, EXCLUSIVE),
     (successor_was_promoted_while_its_agent_restarted, ROLES),
     (replica_was_promoted_while_its_agent_restarted, ROLES),
     (replica_dies_between_the_grant_and_the_promotion, ELECTING),

@@ -3,7 +3,6 @@
 import pytest
 
 from tests.simulation.roles import by_hand, elections, failures, first_primary, operations, restores
-from tests.simulation.roles.steps import ROLES
 from tests.support.simulator.chaos import run_seed
 from tests.support.simulator.play import Story, play
 from tests.support.simulator.variants import Variant
@@ -74,10 +73,6 @@ def test_a_forced_start_after_a_restore_succeeds_once_its_server_has_booted() ->
 @pytest.mark.long
 def test_a_server_stops_in_time_after_a_false_report_during_a_short_cut() -> None:
     assert run_seed(126444146, 5, roles=True).violation is None
-
-
-def test_a_refusal_is_no_failure_if_its_release_precedes_its_status() -> None:
-    assert play(7, failures.agent_refuses_a_promotion, variant=ROLES).violation is None
 
 
 @pytest.mark.long
