@@ -55,6 +55,7 @@ from reconciler.decide.ownership.case import (
 from reconciler.decide.ownership.cut_off import cut_off_event, with_cut_addresses
 from reconciler.decide.ownership.grant import park_if_claimed
 from reconciler.decide.ownership.instance_plan import plan_instance
+from reconciler.decide.ownership.lost_elections import election_loser
 from reconciler.decide.ownership.paused import unless_paused
 from reconciler.decide.ownership.placement import Owners
 from reconciler.decide.ownership.plan import plan_deleted, plan_group
@@ -478,7 +479,8 @@ def _verdict_write(
     cut_off = cut_off_event(name, stored.record if stored else None, verdict)
     if verdict is None:
         return Write(keys.verdict(name), None, stored.mod_revision, cut_off) if stored else None
-    verdict = verdict.model_copy(update={"nonce": ""})
+    lost = case.record.epoch if case.record and election_loser(case.snapshot, case.record) else None
+    verdict = verdict.model_copy(update={"nonce": "", "lost_election": lost})
     if stored is not None and stored.record.model_copy(update={"nonce": ""}) == verdict:
         return None
     phase = reported_phase(case, verdict)

@@ -262,7 +262,6 @@ def verdict_of(
     stranded: bool = False,
     is_hint: bool = False,
 ) -> Verdict:
-    record = case.record
     return Verdict(
         group=case.name,
         phase=phase,
@@ -273,7 +272,6 @@ def verdict_of(
         next_try_wall=next_try_wall,
         stranded=stranded,
         is_hint=is_hint,
-        lost_election=record.epoch if record and election_loser(case.snapshot, record) else None,
     )
 
 

@@ -27,8 +27,8 @@ from reconciler.decide.ownership.instance_needs import (
     partner_epochs,
     wait_for_instances,
 )
-from reconciler.decide.ownership.lost_elections import lost_elections, next_election
-from reconciler.decide.ownership.placement import availability, candidates, choose
+from reconciler.decide.ownership.lost_elections import election_loser, lost_elections, next_election
+from reconciler.decide.ownership.placement import Placing, availability, candidates, choose
 from reconciler.decide.ownership.question import ask
 from reconciler.decide.ownership.relations import ruled_out
 from reconciler.decide.ownership.retry import next_try
@@ -513,6 +513,8 @@ def _choose(
     first = _Choice(found, chosen or choose(found))
     if operation is not None or not case.failures or case.spec.failover.retry == "manual":
         return first
+    if case.failures[-1].epoch < record.epoch and election_loser(snapshot, record) is not None:
+        return _by_score(case, placing) or first
     # Restarting on the same server is no failover, so it needs no operator's approval.
     stays = case.spec.failover.mode == "manual" and _own_failure(case, record) is not None
     often = needs_backoff(snapshot, case.name, case.failures)
@@ -532,6 +534,19 @@ def _choose(
     unable = {f.server for f in case.failures if f.kind is not FailureKind.LOST}
     partial = hopeless or all(c.server in unable for c in fit)
     return _Choice(again, fit[0], due, partial)
+
+
+def _by_score(case: GroupCase, placing: Placing) -> _Choice | None:
+    """Choose the winner of an election, even if the group has failed there.
+
+    The others would only refuse again. A server with a failure waits for the backoff.
+    """
+    found = candidates(case.snapshot, case.name, replace(placing, failures=()))
+    if (best := choose(found)) is None:
+        return None
+    own = (one.server for one in case.failures if one.kind is not FailureKind.LOST)
+    due = next_try(case.failures, case.snapshot.wall) if best.server in own else 0.0
+    return _Choice(found, best, due)
 
 
 def _home(record: Ownership | None) -> str | None:

@@ -271,7 +271,23 @@ async def refusal_stops_a_group_with_manual_failover(cluster: SimCluster) -> Non
     expect(not failed_on(cluster), f"the refusal is no failure: {failed_on(cluster)}")
 
 
+async def replica_with_most_data_fails_and_recovers(cluster: SimCluster) -> None:
+    """Its failures do not leave the group to the others, which can only refuse."""
+    await begin(cluster)
+    change_group(cluster, "a", failover={})
+    await asyncio.sleep(3.0)
+    cluster.world.database.positions["n2"] = 1
+    cluster.world.cannot_start.add("a-1")
+    cluster.set_power("n1", False)
+    await asyncio.sleep(60.0)
+    tries = failed_on(cluster).count("n2")
+    expect(3 <= tries <= 8, f"n2 is retried with a backoff, not {tries} times")
+    cluster.world.cannot_start.clear()
+    await reach(cluster, "RPR", "n2", within_s=150.0)
+
+
 STORIES = (
+    (replica_with_most_data_fails_and_recovers, ROLES),
     (replica_with_most_data_may_not_run_the_group, EXCLUSIVE),
     (scores_change_during_the_backoff_of_refusals, EXCLUSIVE),
     (refusal_stops_a_group_with_manual_failover, ROLES),
