@@ -357,7 +357,7 @@ def _staying(case: GroupCase, record: Ownership, proof: Proof, choice: _Choice) 
     This applies under `failover.mode: ask`, when the last owner was lost and is available again.
     """
     asks = case.spec.failover.mode == "ask" and _is_unplanned(case, record, proof)
-    if not asks or _own_failure(case, record) is not None:
+    if not asks or _own_failure(case, record) or election_loser(case.snapshot, record):
         return choice
     back = choose(choice.found, record.owner or record.previous_owner)
     return replace(choice, chosen=back or choice.chosen)

@@ -286,7 +286,20 @@ async def replica_with_most_data_fails_and_recovers(cluster: SimCluster) -> None
     await reach(cluster, "RPR", "n2", within_s=150.0)
 
 
+async def refusal_leads_to_a_question(cluster: SimCluster) -> None:
+    """Staying on n2 would need no answer, but n2 can only refuse again."""
+    await begin(cluster)
+    change_group(cluster, "a", failover={"mode": "ask", "askFor": "10s"})
+    await asyncio.sleep(3.0)
+    cluster.world.database.positions["n3"] = 1
+    await ask(cluster, OperationKind.MOVE, "group/a", "n2")
+    await stays(cluster, lambda: "P" in roles(cluster), "a primary", 8.0)
+    await reach(cluster, "RRP", "n3", within_s=15.0)
+    expect(actions(cluster).count("promote n2") == 1, f"n2 is tried once: {actions(cluster)}")
+
+
 STORIES = (
+    (refusal_leads_to_a_question, ROLES),
     (replica_with_most_data_fails_and_recovers, ROLES),
     (replica_with_most_data_may_not_run_the_group, EXCLUSIVE),
     (scores_change_during_the_backoff_of_refusals, EXCLUSIVE),
