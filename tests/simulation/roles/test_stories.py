@@ -59,7 +59,7 @@ def test_story(story: Story, variant: Variant, seed: int) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", [*range(10), 7048, 48008164, 91090202])
+@pytest.mark.parametrize("seed", [*range(10), 7048, 31839017, 31839025, 48008164, 91090202])
 def test_every_promise_is_kept_under_chaos(seed: int) -> None:
     """Replay one with `python -m tests.simulation --roles --size 3 --seed N --trace`."""
     assert run_seed(seed, 3, roles=True).violation is None

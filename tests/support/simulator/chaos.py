@@ -5,7 +5,7 @@ import random
 from contextvars import Context
 from dataclasses import replace
 
-from reconciler.decide.records import OperationKind
+from reconciler.decide.records import OperationKind, OperationPhase
 from tests.support.simulator import restoring
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.database import GROUP
@@ -20,6 +20,7 @@ from tests.support.simulator.faults import (
 )
 from tests.support.simulator.play import Outcome, play
 from tests.support.simulator.role_faults import KINDS, runs_of
+from tests.support.simulator.scenarios import operation
 from tests.support.simulator.variants import Variant, pair_variant_of, variant_of
 from tests.support.simulator.world import Violation
 
@@ -29,6 +30,7 @@ CALM_S = 100.0
 # Converged for this long is the end: longer than a session, a permit or an intent lasts.
 STABLE_S = 15.0
 PATIENCE_S = 24.0
+RETRY_S = 17.0
 LOOK_S = 0.25
 SETTLE_S = 3.0
 SIZES = (3, 5)
@@ -148,4 +150,16 @@ def _choose_primary(cluster: SimCluster) -> None:
     chosen, *others = cluster.primaries() or cluster.names[:1]
     for server in others:
         KINDS["instance_dies"](cluster, server)
-    cluster.operate(OperationKind.START, f"group/{GROUP}", chosen, accepts_data_loss=True)
+    if cluster.world.variant.exclusive or cluster.world.variant.relation == "apart":
+        for group in cluster.groups:
+            if cluster.owner(group) == chosen:
+                cluster.operate(OperationKind.MOVE, f"group/{group}")
+    asked = cluster.operate(OperationKind.START, f"group/{GROUP}", chosen, accepts_data_loss=True)
+    cluster.loop.call_later(RETRY_S, _retry_if_refused, cluster, asked, context=Context())
+
+
+def _retry_if_refused(cluster: SimCluster, asked: str) -> None:
+    """The chosen server may have been in a slow fence, or reserved for another group."""
+    found = operation(cluster, asked)
+    if found and found.phase is OperationPhase.FAILED and restoring.awaits_choice(cluster):
+        _choose_primary(cluster)
