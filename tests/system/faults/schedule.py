@@ -61,7 +61,9 @@ def rounds(
             )
             for index, kind in enumerate(chosen)
         )
-        yield Round(number, faults, move_s)
+        # Dropped after the draws, so that an exclusion changes no other round of the seed.
+        is_allowed = chosen[0].combines_with(chosen[-1])
+        yield Round(number, faults if is_allowed else faults[:1], move_s)
 
 
 class _Deck:

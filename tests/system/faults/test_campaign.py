@@ -76,6 +76,26 @@ def test_faults_that_stand_alone_are_alone() -> None:
         assert len(names) == 1 or not alone.intersection(names)
 
 
+def test_a_bmc_that_says_off_meets_no_fault_that_silences_a_server() -> None:
+    """Nothing could contradict it. It still meets the loss of one of the two contradictions."""
+    met = {
+        (each.faults[0].kind, each.faults[1].kind)
+        for servers in (2, 3)
+        for each in itertools.islice(rounds(7, KINDS, servers, combined=1.0), 30_000)
+        if len(each.faults) == 2
+    }
+    for other in ("crash", "bmc-slow", "partition-one", "server-paused", "switched-off"):
+        assert not met & {("bmc-says-off", other), (other, "bmc-says-off")}
+    for other in ("public-cut", "address-taken-off", "etcd-killed", "private-cut"):
+        assert met >= {("bmc-says-off", other), (other, "bmc-says-off")}
+
+
+def test_a_fault_excludes_only_faults_that_exist() -> None:
+    excluded = {name for kind in KINDS for name in kind.excludes}
+    assert excluded
+    assert excluded <= {kind.name for kind in KINDS}
+
+
 def test_outages_are_counted_from_the_fault_or_where_nothing_could_be_done_from_its_end() -> None:
     crash, dead = recovery.outages(faulty_history())
     assert (crash.kind, crash.seconds, crash.blocked) == ("crash", 3.0, False)

@@ -1,7 +1,7 @@
 """BMCs that do not answer, are slow, or lie, while the server that they belong to needs a fence.
 
-Not here: a BMC that says *off* of a server that nobody can hear and that still runs. No software
-can tell that one from a dead server; only a storage that refuses old epochs can.
+Not here: a BMC that falsely says *off* of a server that nobody can hear. No software can tell that
+from a real power-off; only a storage that refuses old epochs is safe from it.
 """
 
 import random
@@ -12,6 +12,27 @@ from tests.system.faults.kinds.kind import Fault, kind
 from tests.system.faults.kinds.pauses import pause_server, stand_still
 
 HOLD_S = (6.0, 20.0)
+SILENCING = (
+    "bmc-dead",
+    "bmc-says-on",
+    "bmc-slow",
+    "bmc-wrong-password",
+    "crash",
+    "isolated-behind-dead-bmc",
+    "links-swizzled",
+    "lossy",
+    "partition-halves",
+    "partition-one",
+    "partition-one-way",
+    "partition-ring",
+    "paused-behind-dead-bmc",
+    "peer-stays-away",
+    "server-blinks",
+    "server-paused",
+    "switched-off",
+    "switched-off-bmc-slow",
+)
+"""Faults that can silence both the addresses and the etcd member that contradict a false *off*."""
 
 
 def with_bmc(bed: Bed, mode: str, server: str, fault: Fault, blocked: str) -> Fault:
@@ -52,7 +73,12 @@ def says_on(bed: Bed, rng: random.Random) -> Fault:
     return _crash(bed, rng, "says-on", "the BMC never reads off")
 
 
-@kind("bmc-says-off", "agent and pulse stand still, and the BMC says off and does nothing", HOLD_S)
+@kind(
+    "bmc-says-off",
+    "agent and pulse stand still, and the BMC says off and does nothing",
+    HOLD_S,
+    excludes=SILENCING,
+)
 def says_off(bed: Bed, rng: random.Random) -> Fault:
     """Its address still answers, so it is heard."""
     server = bed.owner(rng.choice(bed.groups))

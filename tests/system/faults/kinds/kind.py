@@ -41,7 +41,7 @@ class Kind:
     `alone`: not together with another fault, because it leaves too little or makes it moot.
     `spares`: by itself it is no reason to switch off any server; `serves`: nor to end a program.
     `pair_only`: made only on two servers. `survived`: if it comes alone, a pair must run all groups
-    again before it is healed."""
+    again before it is healed. `excludes`: kinds that never come in the same round."""
 
     name: str
     text: str
@@ -53,9 +53,13 @@ class Kind:
     serves: bool = False
     pair_only: bool = False
     survived: bool = False
+    excludes: tuple[str, ...] = ()
 
     def fits(self, servers: int) -> bool:
         return servers == 2 if self.pair_only else self.needs <= servers
+
+    def combines_with(self, other: "Kind") -> bool:
+        return other.name not in self.excludes and self.name not in other.excludes
 
     @property
     def family(self) -> str:
@@ -87,13 +91,14 @@ def kind(
     serves: bool = False,
     pair_only: bool = False,
     survived: bool = False,
+    excludes: tuple[str, ...] = (),
 ) -> Callable[[Inject], Inject]:
     """Register the decorated function under a name; a name taken is a mistake."""
 
     def register(inject: Inject) -> Inject:
         assert name not in _REGISTRY.kinds, f"two kinds of fault are called {name}"
         flags = (spares or serves, serves, pair_only, survived)
-        _REGISTRY.kinds[name] = Kind(name, text, hold_s, inject, needs, alone, *flags)
+        _REGISTRY.kinds[name] = Kind(name, text, hold_s, inject, needs, alone, *flags, excludes)
         return inject
 
     return register
