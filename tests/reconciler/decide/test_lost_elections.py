@@ -49,7 +49,8 @@ def test_a_lost_election_stays_one_when_the_scores_change() -> None:
     scene.settle()
     attributes(scene, "n1", {"found-primary-pg": "false", "master-pg": "2000"})
     scene.settle()
-    assert scene.tables["verdicts"]["web"].record.failures == ()
+    stored = scene.tables["verdicts"]["web"].record
+    assert (stored.failures, stored.lost_election) == ((), 9)
 
 
 @pytest.mark.parametrize(("ran_s", "kept"), [(1, {"n2": 8}), (61, None)])
