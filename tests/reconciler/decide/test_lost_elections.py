@@ -53,6 +53,15 @@ def test_a_lost_election_stays_one_when_the_scores_change() -> None:
     assert (stored.failures, stored.lost_election) == ((), 9)
 
 
+def test_a_lost_election_does_not_excuse_a_failure_in_a_later_epoch() -> None:
+    scene = refused("1", "1000", "10", before={"n2": 3})
+    scene.settle()
+    assert scene.tables["verdicts"]["web"].record.lost_election == 9
+    attributes(scene, "n1", {"found-primary-pg": "false", "master-pg": "2000"})
+    scene.own("n1", epoch=10, since_wall=WALL).release("n1", epoch=10, cause="failed: pg: error")
+    assert failed_on(scene) == ["n1"]
+
+
 @pytest.mark.parametrize(("ran_s", "kept"), [(1, {"n2": 8}), (61, None)])
 def test_a_failure_does_not_wait_and_only_a_quick_one_keeps_the_count(ran_s, kept) -> None:
     new = granted(refused("10", "10", "10", before={"n2": 8}).at(ran_s).decide())
