@@ -77,7 +77,7 @@ def test_faults_that_stand_alone_are_alone() -> None:
 
 
 def test_a_bmc_that_says_off_meets_no_fault_that_silences_a_server() -> None:
-    """Nothing could contradict it. It still meets the loss of one of the two contradictions."""
+    """It is still combined with faults that silence only the addresses or only the etcd member."""
     met = {
         (each.faults[0].kind, each.faults[1].kind)
         for servers in (2, 3)

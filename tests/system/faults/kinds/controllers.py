@@ -1,7 +1,7 @@
 """BMCs that do not answer, are slow, or lie, while the server that they belong to needs a fence.
 
-Not here: a BMC that falsely says *off* of a server that nobody can hear. No software can tell that
-from a real power-off; only a storage that refuses old epochs is safe from it.
+Not included: a BMC that falsely reports *off* for an unreachable server. No software can tell that
+from a real power-off; only storage that refuses old epochs protects against it.
 """
 
 import random
@@ -32,7 +32,7 @@ SILENCING = (
     "switched-off",
     "switched-off-bmc-slow",
 )
-"""Faults that can silence both the addresses and the etcd member that contradict a false *off*."""
+"""Faults that can silence a server's addresses and etcd member, which contradict a false *off*."""
 
 
 def with_bmc(bed: Bed, mode: str, server: str, fault: Fault, blocked: str) -> Fault:
