@@ -365,7 +365,7 @@ class CoordinationLoop:
             value = operation.value if isinstance(operation, Put) else None
             state.cache.apply_own(operation.key, value, result.revision)
         for reason in reasons:
-            state.events.emit(reason.name, **dict(reason.fields))
+            state.announce(reason)
         state.wake()
         return result
 

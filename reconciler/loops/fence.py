@@ -204,6 +204,7 @@ class FenceLoop:
             outcome, detail, guid = await self._power_off(effect, right, latest)
             duration_ms = (state.clock.now() - began) * 1000
             done = LocalFence(outcome, detail, guid, duration_ms)
+            state.announced_proof = None  # the event of a new proof can equal the last one
         finally:
             ended(done)
         state.events.emit(

@@ -330,7 +330,7 @@ class PairLoop:
 
     def _announce(self, reason: Reason | None) -> None:
         if reason is not None:
-            self._state.events.emit(reason.name, **dict(reason.fields))
+            self._state.announce(reason)
 
     # -- steps ----------------------------------------------------------------------------------
 

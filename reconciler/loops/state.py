@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from types import MappingProxyType
 from typing import Any
 
+from reconciler.decide.actions import Reason
 from reconciler.decide.hearing import PeersView
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import FailoverReport, MonitorStatus
@@ -140,6 +141,7 @@ class AgentState:
         self.possible_rivals: set[str] = set()  # see `loops.divergence`
         self.failovers: dict[str, FailoverReport] = {}
         self.local_fences: dict[str, LocalFence] = {}
+        self.announced_proof: Reason | None = None  # of the last fence attempt; see `announce`
         self.local_probes: dict[str, LocalProbe] = {}
         self.local_power_ons: dict[str, float] = {}
         self.local_prepared: frozenset[str] = frozenset()
@@ -164,6 +166,17 @@ class AgentState:
         # Turns the period of a regular check into the time until the next one, which is never
         # longer. The agent aligns the checks, because a wake-up costs more than most of them.
         self.next_look: Callable[[float], float] = lambda period_s: period_s
+
+    def announce(self, reason: Reason) -> None:
+        """Emit the event of a stored write.
+
+        In a pair, the pair loop and the coordination loop can both store the proof of one fence.
+        """
+        if reason == self.announced_proof:
+            return
+        if reason.name == "fence_confirmed":
+            self.announced_proof = reason
+        self.events.emit(reason.name, **dict(reason.fields))
 
     def new_wake(self) -> asyncio.Event:
         """Return a new event that is set whenever the agent's state changes."""

@@ -7,11 +7,13 @@ from typing import Any, NoReturn
 import pytest
 
 from reconciler.decide.pair.view import Histories, Records
-from reconciler.decide.records import OperationKind
+from reconciler.decide.records import FenceOutcome, OperationKind
+from reconciler.decide.snapshot import LocalFence
+from reconciler.loops import fence as fence_loop
 from reconciler.loops import pair as pair_loop
 from reconciler.loops.pair_fence import PairFence
 from reconciler.ports.store import CommitResult, Indeterminate, Transaction
-from tests.simulation.pairs.setup import PAIR, both_armed, count, protected, runs_all
+from tests.simulation.pairs.setup import PAIR, both_armed, count, has_the_store, protected, runs_all
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.pair.faults import pair_of
 from tests.support.simulator.pair.ports import SimPairFiles, SimSpare
@@ -217,17 +219,63 @@ def test_a_fence_is_announced_once_although_its_write_times_out(
     passes(story)
 
 
-def test_a_proof_that_its_executor_stored_first_is_not_announced_again() -> None:
+@pytest.mark.parametrize(
+    ("first", "is_reply_lost"), [("executor", False), ("pair loop", False), ("pair loop", True)]
+)
+def test_a_proof_that_two_loops_store_is_announced_once(
+    monkeypatch: pytest.MonkeyPatch, first: str, is_reply_lost: bool
+) -> None:
     """A fence that was ordered through the store also gives its executor the spare vote."""
+    writers: list[str] = []
 
     async def story(cluster: SimCluster) -> None:
         await both_armed(cluster)
-        cluster.hang_agent("n1")
-        cluster.operate(OperationKind.FENCE, "server/n1")
-        await runs_all(cluster, "n2", within_s=60.0)
-        own = cluster.agents["n2"].state
-        await until(cluster, lambda: own.snapshot().pair["n2"].record.holds, "n2 has the vote")
-        await asyncio.sleep(1.0)
+        state = cluster.agents["n2"].state
+        commit = state.store.commit
+
+        async def in_order(transaction: Transaction, **options: Any) -> CommitResult:
+            keys = {one.key for one in transaction.operations}
+            if state.keys.fence("n1") not in keys:
+                return await commit(transaction, **options)
+            writer = "pair loop" if state.keys.vote("n2") in keys else "executor"
+            if writer != first and not writers:
+                raise Indeterminate("timed out")
+            if (result := await commit(transaction, **options)).succeeded:
+                writers.append(writer)
+                if is_reply_lost and writer == first:
+                    raise Indeterminate("timed out")
+            return result
+
+        with monkeypatch.context() as patch:
+            patch.setattr(state.store, "commit", in_order)
+            cluster.hang_agent("n1")
+            cluster.operate(OperationKind.FENCE, "server/n1")
+            await runs_all(cluster, "n2", within_s=60.0)
+            await until(cluster, lambda: state.snapshot().pair["n2"].record.holds, "n2 holds")
+            await asyncio.sleep(1.0)
+        assert (writers[0], writers[-1]) == (first, "executor")
         assert count(cluster, "fence_confirmed") == 1
+
+    passes(story)
+
+
+def test_a_second_fence_is_announced_although_its_event_equals_the_first(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def same_duration(outcome: FenceOutcome, detail: str, guid: str | None, _: float) -> LocalFence:
+        return LocalFence(outcome, detail, guid, 100.0)
+
+    monkeypatch.setattr(fence_loop, "LocalFence", same_duration)
+
+    async def story(cluster: SimCluster) -> None:
+        await both_armed(cluster)
+        for _ in range(2):
+            cluster.freeze("n1")
+            await has_the_store(cluster, "n2", within_s=120.0)
+            await protected(cluster, within_s=120.0)
+            await asyncio.sleep(1.0)
+        events = [line.split(maxsplit=1)[1] for line in cluster.world.trace]
+        first, second = (event for event in events if "fence_confirmed" in event)
+        assert first == second
 
     passes(story)
