@@ -19,7 +19,7 @@ from reconciler.ports.resource_agents import ROOT
 from reconciler.resources._release import releasing_ocf_mount
 from tests.support.resources.places import driver_of, permit, resource_from
 from tests.support.services.bed import needs
-from tests.system.integration.disk_release_setup import IDLE, namespace, table
+from tests.system.integration.disk_release_setup import IDLE, namespace, pin_namespace, table
 from tests.system.integration.shared_disk_setup import host, needs_loop_devices, run
 
 __all__ = ["host"]
@@ -33,7 +33,7 @@ STUBBORN = [
     pytest.param("mount -t tmpfs cover {at}/..", (), id="hidden"),
     pytest.param(":", ("--map-root-user",), id="locked"),
 ]
-ELSEWHERE = "mkdir {at}2; mount --move {at} {at}2; mount -t tmpfs cover {at}2"
+ELSEWHERE = "mkdir -p {at}2; mount --move {at} {at}2; mount -t tmpfs cover {at}2"
 """A hidden copy that replacing the mount point does not reach."""
 
 
@@ -116,9 +116,7 @@ async def test_only_an_exclusive_share_ends_the_holder_of_an_unreachable_copy(sh
 
 async def test_a_copy_that_stays_fails_every_stop(share):
     driver, pin = share.started(), Path(share.at).with_name("pin")
-    pin.touch()
-    async with namespace(f"{ELSEWHERE.format(at=share.at)}; {IDLE}") as daemon:
-        run("mount", "--bind", f"/proc/{daemon.pid}/ns/mnt", str(pin))
+    await pin_namespace(f"{ELSEWHERE.format(at=share.at)}; {IDLE}", pin)
     for _ in range(2):
         with pytest.raises(ResourceError, match="still in use"):
             await driver.deactivate(1)
