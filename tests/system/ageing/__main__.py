@@ -1,6 +1,6 @@
 """Ages a lab, and judges whether its use of resources levels off: `make ageing`, or
 
-    python -m tests.system.ageing [--minutes 60] [--days 365] [--dir DIRECTORY]
+    python -m tests.system.ageing [--minutes 60] [--days 365] [--allocations] [--dir DIRECTORY]
     python -m tests.system.ageing --check DIRECTORY/samples.jsonl
 
 A run lasts until both the minutes and the days are over. It ends with 0 only if it has passed.
@@ -19,13 +19,15 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 from reconciler.adapters.clock import OFFSET_VARIABLE
 from tests.support.lab.lab_under_test import LabUnderTest, clusterctl, missing
+from tests.system.ageing.allocations import MODULES, SOCKETS, allocations, metered_python
 from tests.system.ageing.cluster import SERVERS, Cluster
 from tests.system.ageing.day import DAILY, Days
 from tests.system.ageing.judge import FEWEST_DAYS, Verdict, verdicts
-from tests.system.ageing.rules import RULES
+from tests.system.ageing.rules import ALLOCATION_RULES, RULES
 from tests.system.ageing.samples import sample
 
 SAMPLES = "samples.jsonl"
@@ -46,7 +48,7 @@ def main(arguments: Sequence[str]) -> int:
     directory.mkdir(parents=True, exist_ok=True)
     print(f"samples: {directory / SAMPLES}", flush=True)
     try:
-        _age(directory, options.minutes, options.days)
+        _age(directory, options.minutes, options.days, metered=options.allocations)
     except (Exception, KeyboardInterrupt):  # noqa: BLE001 - whatever it is, the run has failed
         traceback.print_exc()
         print(f"ageing: FAILED: the run did not reach its end; see {directory}")
@@ -59,30 +61,41 @@ def _parser() -> argparse.ArgumentParser:
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
     parser.add_argument("--minutes", type=float, default=0.0, help="run at least this long")
     parser.add_argument("--days", type=int, default=365, help="simulate at least this many days")
+    parser.add_argument(
+        "--allocations",
+        action="store_true",
+        help="also measure allocated memory; use no new names after two fifths of the days",
+    )
     parser.add_argument("--dir", type=Path, help="for the lab and the samples")
     parser.add_argument("--check", type=Path, help="judge the samples of an earlier run")
     return parser
 
 
-def _age(directory: Path, minutes: float, fewest_days: int) -> None:
+def _age(directory: Path, minutes: float, fewest_days: int, *, metered: bool) -> None:
     began, offset_file = time.monotonic(), directory / "wall-offset"
     offset_file.write_text("0")
     # Heartbeats tolerate a busy machine: this run is about growth, and a fence would end it.
     options = ("--servers", "3", "--stall-tolerance", "30")
+    python, last_new_name = Path(sys.executable), sys.maxsize
+    if metered:
+        python = metered_python(directory / "venv", f"/{SOCKETS}", tuple(MODULES.values()))
+        last_new_name = fewest_days * 2 // 5
     with (
+        patch.object(sys, "executable", str(python)),  # a lab's servers use the caller's
         LabUnderTest.running(directory / "lab", *options) as lab,
         (directory / SAMPLES).open("w") as file,
     ):
         os.environ[OFFSET_VARIABLE] = str(offset_file)
         cluster = Cluster(lab, offset_file)
         try:
-            cluster.install()
+            cluster.install(profiling=metered)
             days, day = Days(cluster), 0
             while day < fewest_days or time.monotonic() < began + minutes * 60:
                 day += 1
-                days.live(day)
+                days.live(day, named_after=min(day, last_new_name))
                 cluster.end_day(day)
-                taken = {"sample": sample(cluster), "done": days.done}
+                measured = sample(cluster) | (allocations(cluster) if metered else {})
+                taken = {"sample": measured, "done": days.done}
                 taken["seconds"] = seconds = time.monotonic() - began
                 print(json.dumps(taken), file=file, flush=True)
                 if day == 1 or day % 10 == 0:
@@ -104,7 +117,9 @@ def conclude(path: Path, fewest_days: int) -> int:
     if len(days) < fewest_days:
         print(f"ageing: FAILED: only {len(days)} of {fewest_days} days")
         return 1
-    found, done = list(verdicts([day["sample"] for day in days], RULES)), days[-1]["done"]
+    samples, done = [day["sample"] for day in days], days[-1]["done"]
+    is_metered = any(name.startswith("allocated") for name in samples[0])
+    found = list(verdicts(samples, RULES | ALLOCATION_RULES if is_metered else RULES))
     print(f"{'':42}{'early':>14}{'middle':>14}{'late':>14}{'limit':>14}")
     print("\n".join(map(_row, found)))
     problems = [one.name for one in found if one.passed is False]

@@ -105,9 +105,9 @@ class Cluster:
         self.shared = lab.directory / "shared"
         self.urls: dict[str, str] = {}
 
-    def install(self) -> None:
+    def install(self, *, profiling: bool) -> None:
         for server in SERVERS:
-            self._shorten_raft_log(server)
+            self._shorten_raft_log(server, profiling=profiling)
         replace_file(self.shared / "lines-wanted", "0")
         (self.shared / "lines-written").touch()
         self.apply(*_lasting())
@@ -131,12 +131,13 @@ class Cluster:
         self.urls = self.status("listener/console")["urls"]
         return len(self.urls) == len(SERVERS)
 
-    def _shorten_raft_log(self, server: str) -> None:
+    def _shorten_raft_log(self, server: str, *, profiling: bool) -> None:
         """By default etcd keeps up to 100,000 entries in memory, which a run may never reach."""
         directory = self.plan.node_directory(server)
         path = directory / "clusterctl/etcd.yaml"
         shorter = {"snapshot-count": SNAPSHOT_COUNT, "max-wals": WAL_FILES, "max-snapshots": 1}
-        replace_file(path, json.dumps(json.loads(path.read_text()) | shorter))
+        settings = json.loads(path.read_text()) | shorter | {"enable-pprof": profiling}
+        replace_file(path, json.dumps(settings))
         (old,) = inside.processes(power.read(directory))["etcd"]
         os.kill(old, signal.SIGTERM)
         eventually(lambda: not Path(f"/proc/{old}").exists(), f"etcd ends on {server}", PATIENCE_S)

@@ -46,13 +46,15 @@ class Days:
             cafile=cluster.lab.directory / "secrets/pki/ca.crt"
         )
 
-    def live(self, day: int) -> None:
+    def live(self, day: int, named_after: int) -> None:
+        """The objects that are created and deleted get the names of the day `named_after`."""
         cluster, lines = self._cluster, day * DAILY["log lines"]
         revision = self._revision()
         replace_file(cluster.shared / "lines-wanted", str(lines))
-        self._group_comes_and_goes(f"{PASSING}{day // WEEK:05}", f"program-{day:05}")
+        group = f"{PASSING}{named_after // WEEK:05}"
+        self._group_comes_and_goes(group, f"program-{named_after:05}")
         self._move("moving", "n2")
-        self._resource_comes_and_goes(f"guest-{day:05}")
+        self._resource_comes_and_goes(f"guest-{named_after:05}")
         with ThreadPoolExecutor(1) as pool:
             visits = pool.submit(self._visits, day)
             for server, failures in (("n2", 1), ("n3", 2), ("n2", 1), ("n1", 2)):

@@ -63,3 +63,11 @@ RULES: dict[str, Rule] = {
     "status work": AsAtFirst(1.5),
     "status ms": Shown(),
 }
+
+ALLOCATION_RULES: dict[str, Rule] = {
+    # A connection to a further etcd member takes about 100 KiB, and stays open.
+    "allocated": Level(256 * KIB, fills_in=REVISIONS_FILL_IN),
+    # Its index has an entry for each key of the audit log, which a year does not fill.
+    "etcd allocated": Level(512 * KIB, daily=4 * KIB, fills_in=40),
+}
+"""For `--allocations`. No name is new from the middle fifth on, so names get no allowance."""

@@ -19,7 +19,7 @@ from tests.system.ageing.judge import (
     judge,
     verdicts,
 )
-from tests.system.ageing.rules import KIB, MIB, RULES
+from tests.system.ageing.rules import ALLOCATION_RULES, KIB, MIB, RULES
 
 YEAR = 365
 
@@ -139,4 +139,26 @@ def test_a_run_passes_only_with_all_its_work_and_no_growth(
         "\n".join(json.dumps({"sample": s, "done": done, "seconds": 1}) for s in samples)
     )
     assert conclude(path, 40) == (0 if "passed" in said else 1)
+    assert said in capsys.readouterr().out.splitlines()[-1]
+
+
+@pytest.mark.parametrize(
+    ("daily", "said"),
+    [
+        ({}, "ageing: passed"),
+        ({"allocated": 2 * KIB}, "; allocated"),
+        ({"etcd allocated": 8 * KIB}, "; etcd allocated"),
+    ],
+)
+def test_a_year_of_allocations_finds_a_smaller_leak(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], daily: dict[str, int], said: str
+) -> None:
+    done = {name: count * YEAR for name, count in DAILY.items()}
+    level = dict.fromkeys(RULES | ALLOCATION_RULES, 1)
+    samples = (level | {name: size * day for name, size in daily.items()} for day in range(YEAR))
+    path = tmp_path / "samples.jsonl"
+    path.write_text(
+        "\n".join(json.dumps({"sample": s, "done": done, "seconds": 1}) for s in samples)
+    )
+    assert conclude(path, YEAR) == bool(daily)
     assert said in capsys.readouterr().out.splitlines()[-1]
