@@ -23,10 +23,10 @@ from unittest.mock import patch
 
 from reconciler.adapters.clock import OFFSET_VARIABLE
 from tests.support.lab.lab_under_test import LabUnderTest, clusterctl, missing
-from tests.system.ageing.allocations import MODULES, SOCKETS, allocations, metered_python
+from tests.system.ageing.allocations import CAN_METER, MODULES, SOCKETS, allocations, metered_python
 from tests.system.ageing.cluster import SERVERS, Cluster
 from tests.system.ageing.day import DAILY, Days
-from tests.system.ageing.judge import FEWEST_DAYS, Verdict, verdicts
+from tests.system.ageing.judge import FEWEST_DAYS, Verdict, days_before_middle, verdicts
 from tests.system.ageing.rules import ALLOCATION_RULES, RULES
 from tests.system.ageing.samples import sample
 
@@ -42,6 +42,8 @@ def main(arguments: Sequence[str]) -> int:
         return conclude(options.check, options.days)
     if missing():
         parser.error(f"no lab can be made: {missing()}")
+    if options.allocations and not CAN_METER:
+        parser.error("--allocations needs glibc 2.33 or later")
     for number in (signal.SIGTERM, signal.SIGINT):  # so that the lab is removed
         signal.signal(number, signal.default_int_handler)
     directory = (options.dir or Path(tempfile.mkdtemp(prefix="ageing-"))).resolve()
@@ -64,7 +66,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--allocations",
         action="store_true",
-        help="also measure allocated memory; use no new names after two fifths of the days",
+        help="also measure allocated memory; add no records of deleted names from the middle on",
     )
     parser.add_argument("--dir", type=Path, help="for the lab and the samples")
     parser.add_argument("--check", type=Path, help="judge the samples of an earlier run")
@@ -76,10 +78,10 @@ def _age(directory: Path, minutes: float, fewest_days: int, *, metered: bool) ->
     offset_file.write_text("0")
     # Heartbeats tolerate a busy machine: this run is about growth, and a fence would end it.
     options = ("--servers", "3", "--stall-tolerance", "30")
-    python, last_new_name = Path(sys.executable), sys.maxsize
+    python, last_naming_day = Path(sys.executable), sys.maxsize
     if metered:
         python = metered_python(directory / "venv", f"/{SOCKETS}", tuple(MODULES.values()))
-        last_new_name = fewest_days * 2 // 5
+        last_naming_day = days_before_middle(fewest_days)
     with (
         patch.object(sys, "executable", str(python)),  # a lab's servers use the caller's
         LabUnderTest.running(directory / "lab", *options) as lab,
@@ -89,10 +91,10 @@ def _age(directory: Path, minutes: float, fewest_days: int, *, metered: bool) ->
         cluster = Cluster(lab, offset_file)
         try:
             cluster.install(profiling=metered)
-            days, day = Days(cluster), 0
+            days, day = Days(cluster, last_naming_day), 0
             while day < fewest_days or time.monotonic() < began + minutes * 60:
                 day += 1
-                days.live(day, named_after=min(day, last_new_name))
+                days.live(day)
                 cluster.end_day(day)
                 measured = sample(cluster) | (allocations(cluster) if metered else {})
                 taken = {"sample": measured, "done": days.done}

@@ -1,5 +1,9 @@
-"""Measures allocated memory, which, unlike resident memory, grows only if a program keeps more."""
+"""Measures allocated memory, which excludes the allocator's caches and free space.
 
+For a Python program it is what `malloc` has handed out: not thread stacks, nor direct `mmap` calls.
+"""
+
+import ctypes
 import re
 import shutil
 import socket
@@ -19,8 +23,9 @@ MODULES = {
     "notices": "clusterctl.notices",
     "web": "clusterctl.web",
 }
-"""The memory of the other programs is constant."""
+"""The measured programs. The resident memory of the others levels off."""
 SOCKETS = "run"
+CAN_METER = hasattr(ctypes.CDLL(None), "mallinfo2")
 
 
 def metered_python(directory: Path, sockets: str, modules: tuple[str, ...]) -> Path:

@@ -2,6 +2,7 @@
 
 import json
 import ssl
+import sys
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
@@ -38,23 +39,27 @@ def require_success(response: httpx2.Response) -> None:
 
 
 class Days:
-    """`done` counts each activity once its effect was seen."""
+    """`done` counts each activity once its effect was seen.
 
-    def __init__(self, cluster: Cluster) -> None:
+    After `last_naming_day`, the two names that leave a lasting record are reused. All others
+    stay new, so a leak for each name still shows.
+    """
+
+    def __init__(self, cluster: Cluster, last_naming_day: int = sys.maxsize) -> None:
         self._cluster, self.done = cluster, Counter[str]()
+        self._last_naming_day = last_naming_day
         self._trust = ssl.create_default_context(
             cafile=cluster.lab.directory / "secrets/pki/ca.crt"
         )
 
-    def live(self, day: int, named_after: int) -> None:
-        """The objects that are created and deleted get the names of the day `named_after`."""
+    def live(self, day: int) -> None:
         cluster, lines = self._cluster, day * DAILY["log lines"]
         revision = self._revision()
         replace_file(cluster.shared / "lines-wanted", str(lines))
-        group = f"{PASSING}{named_after // WEEK:05}"
-        self._group_comes_and_goes(group, f"program-{named_after:05}")
+        name_day = min(day, self._last_naming_day)
+        self._group_comes_and_goes(f"{PASSING}{name_day // WEEK:05}", f"program-{day:05}")
         self._move("moving", "n2")
-        self._resource_comes_and_goes(f"guest-{named_after:05}")
+        self._resource_comes_and_goes(f"guest-{name_day:05}", f"guest-{day:05}-health")
         with ThreadPoolExecutor(1) as pool:
             visits = pool.submit(self._visits, day)
             for server, failures in (("n2", 1), ("n3", 2), ("n2", 1), ("n1", 2)):
@@ -84,14 +89,14 @@ class Days:
         ctl("stop", f"group/{name}", *TIMEOUT)
         ctl("delete", f"group/{name}", "--cascade", "--yes")
 
-    def _resource_comes_and_goes(self, name: str) -> None:
+    def _resource_comes_and_goes(self, name: str, monitor_name: str) -> None:
         """In the group that never stops, where no new epoch clears anything."""
         seen = self._cluster.shared / "probed"
         seen.unlink(missing_ok=True)
-        check = monitor(f"{name}-health", name, "touch /srv/probed")
+        check = monitor(monitor_name, name, "touch /srv/probed")
         self._cluster.apply(program(name, "steady"), check)
         eventually(seen.exists, f"{name} is monitored", PATIENCE_S)
-        ctl("delete", f"monitor/{name}-health", "--yes")
+        ctl("delete", f"monitor/{monitor_name}", "--yes")
         ctl("stop", f"resource/{name}", *TIMEOUT)
         ctl("delete", f"resource/{name}", "--yes")
 

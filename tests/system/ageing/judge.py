@@ -64,12 +64,16 @@ class Verdict:
     passed: bool | None
 
 
+def days_before_middle(days: int) -> int:
+    return days * 2 // 5
+
+
 def floors(values: Sequence[float]) -> tuple[float, float, float]:
     """Return the least value of the first, the middle and the last fifth.
 
     Garbage, work in progress and a busy machine only ever add to a sample. A leak raises the floor.
     """
-    size, middle = len(values) // 5, len(values) * 2 // 5
+    size, middle = len(values) // 5, days_before_middle(len(values))
     return min(values[:size]), min(values[middle : middle + size]), min(values[-size:])
 
 
@@ -81,7 +85,7 @@ def judge(name: str, values: Sequence[float], rule: Rule) -> Verdict:
     limit: float | None = None
     passed: bool | None
     match rule:
-        case Level(fills_in=days) if len(values) * 2 // 5 < days:
+        case Level(fills_in=days) if days_before_middle(len(values)) < days:
             passed = None
         case Level(slack, share, daily):
             limit = middle * (1 + share) + slack + daily * len(values) * 2 / 5

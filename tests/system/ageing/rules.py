@@ -65,9 +65,12 @@ RULES: dict[str, Rule] = {
 }
 
 ALLOCATION_RULES: dict[str, Rule] = {
-    # A connection to a further etcd member takes about 100 KiB, and stays open.
+    # A connection to another etcd member takes about 100 KiB, and stays open.
     "allocated": Level(256 * KIB, fills_in=REVISIONS_FILL_IN),
-    # Its index has an entry for each key of the audit log, which a year does not fill.
+    # etcd's index takes up to 400 bytes for each of the audit log's 10 new keys a day.
     "etcd allocated": Level(512 * KIB, daily=4 * KIB, fills_in=40),
+    # The meter changes the allocator, so these tolerances would not apply.
+    "memory": Shown(),
+    "web memory": Shown(),
 }
-"""For `--allocations`. No name is new from the middle fifth on, so names get no allowance."""
+"""For `--allocations`, which adds no records of deleted names from the middle fifth on."""

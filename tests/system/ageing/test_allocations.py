@@ -1,6 +1,5 @@
 """The meter counts what a program keeps, and not what it has freed."""
 
-import ctypes
 import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -8,12 +7,10 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.system.ageing.allocations import metered_python, read_meter
+from tests.system.ageing.allocations import CAN_METER, metered_python, read_meter
 from tests.system.ageing.rules import KIB
 
-pytestmark = pytest.mark.skipif(
-    not hasattr(ctypes.CDLL(None), "mallinfo2"), reason="needs glibc 2.33 or later"
-)
+pytestmark = pytest.mark.skipif(not CAN_METER, reason="needs glibc 2.33 or later")
 
 PROGRAM = """
 import ctypes, sys

@@ -1,7 +1,7 @@
 """A refused request ends a run of more than an hour, so the error must say why."""
 
 from functools import partial
-from unittest.mock import MagicMock
+from unittest.mock import MagicMock, patch
 
 import httpx2
 import pytest
@@ -38,3 +38,18 @@ def test_a_refused_apply_ends_the_visit(monkeypatch: pytest.MonkeyPatch) -> None
     days = Days(MagicMock(urls={"n1": "https://127.0.0.1"}))
     with pytest.raises(AssertionError, match="/api/v1/apply: 503: no leader"):
         days._visit("n1", edit="1")
+
+
+def test_only_the_names_that_leave_a_record_are_reused() -> None:
+    cluster = MagicMock()
+    mocks = {name: MagicMock() for name in ("ssl", "ctl", "eventually", "replace_file")}
+    with (
+        patch.multiple("tests.system.ageing.day", **mocks),
+        patch.multiple(Days, _revision=lambda _: 0, _visits=MagicMock()),
+    ):
+        Days(cluster, last_naming_day=7).live(14)
+    applied = {one["metadata"]["name"] for call in cluster.apply.mock_calls for one in call.args}
+    assert applied == {
+        *("passing-00001", "guest-00007"),
+        *("program-00014", "program-00014-health", "guest-00014-health"),
+    }

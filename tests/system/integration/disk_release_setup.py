@@ -31,7 +31,7 @@ async def pin_namespace(script: str, pin: Path) -> None:
     """Create a mount namespace that has no process, and that only the mount at `pin` keeps.
 
     Linux pins only a namespace with a higher ID than the caller's, and 6.18 gives each CPU its own
-    range of IDs. The CPU that created the caller's namespace always has a higher one.
+    range of IDs. A new namespace from the CPU that created the caller's always has a higher ID.
     """
     await asyncio.to_thread(pin.touch)
     errors = []
