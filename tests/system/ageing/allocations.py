@@ -37,6 +37,9 @@ def metered_python(directory: Path, sockets: str, modules: tuple[str, ...]) -> P
         f"import site; site.addsitedir({sysconfig.get_path('purelib')!a})\n"
         f"import allocation_meter; allocation_meter.start({sockets!a}, {modules!a})\n"
     )
+    for script in Path(sysconfig.get_path("scripts")).iterdir():  # a lab looks beside its Python
+        if not (link := directory / "bin" / script.name).exists():
+            link.symlink_to(script)
     return directory / "bin/python"
 
 
