@@ -93,10 +93,16 @@ class Vault:
             return self._parse(await self._old(key), model)
         self._last_known.pop(key, None)
         if found is not None:
-            self._last_known[key] = (self.connection.clock.now(), found)
-        if len(self._last_known) > MAX_REMEMBERED:
-            del self._last_known[next(iter(self._last_known))]
+            self._remember(found)
         return self._parse(found, model)
+
+    def _remember(self, item: KeyValue) -> None:
+        """Keep a record for `_old`, in the order of use, and drop those that it would refuse."""
+        known, now = self._last_known, self.connection.clock.now()
+        known.pop(item.key, None)
+        known[item.key] = (now, item)
+        while len(known) > MAX_REMEMBERED or now - next(iter(known.values()))[0] > REMEMBERED_S:
+            del known[next(iter(known))]
 
     async def _old(self, key: str) -> KeyValue | None:
         try:
@@ -107,7 +113,7 @@ class Vault:
             used_at, item = self._last_known.get(key, (now, None))
             if item is None or now - used_at > REMEMBERED_S:
                 raise
-            self._last_known[key] = (now, item)
+            self._remember(item)
             return item
         return next((item for item in listing.items if item.key == key), None)
 
