@@ -1,11 +1,12 @@
 """Runs inside a measured program, and reports how many bytes it has allocated.
 
-`allocations.py` copies this file into a virtual environment, so it imports only the standard
-library.
+`allocations.py` copies this file into a virtual environment, where the project's modules cannot
+be imported yet.
 """
 
 import ctypes
 import gc
+import json
 import os
 import socket
 import sys
@@ -16,6 +17,7 @@ from pathlib import Path
 EXACT = {"PYTHONMALLOC": "malloc", "GLIBC_TUNABLES": "glibc.malloc.tcache_count=0"}
 """`mallinfo2` does not see Python's own allocator, and counts each thread's cache as allocated."""
 
+_MANY_STRINGS = 2**17
 _FIELDS = "arena ordblks smblks hblks hblkhd usmblks fsmblks uordblks fordblks keepcost"
 
 
@@ -42,11 +44,22 @@ def start(directory: str, modules: tuple[str, ...]) -> None:
 def _serve(listener: socket.socket) -> None:
     mallinfo2 = ctypes.CDLL(None).mallinfo2
     mallinfo2.restype = _MallocInfo
-    # The cache of attribute lookups keeps 4,096 names alive, and takes months to fill.
-    clear_caches = getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache
     while True:
         with listener.accept()[0] as connection:
-            clear_caches()
+            _reset_caches()
             gc.collect()
             info = mallinfo2()
             connection.sendall(b"%d" % (info.uordblks + info.hblkhd))
+
+
+def _reset_caches() -> None:
+    """Give the bounded caches of Python and pydantic a fixed size. They take years to fill."""
+    import pydantic_core  # not while Python reads its .pth files
+
+    strings = [f"{number:06}" for number in range(_MANY_STRINGS)]
+    pydantic_core.from_json(json.dumps(strings))  # displaces its 16,384 cached strings
+    if sys.version_info[:2] != (3, 12):  # which never frees an interned string
+        for number in range(_MANY_STRINGS):  # their table doubles once, when its slots are used up
+            sys.intern(f"meter {number}")
+    # The cache of attribute lookups keeps 4,096 names alive.
+    (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()

@@ -13,7 +13,7 @@ from tests.system.ageing.rules import KIB
 pytestmark = pytest.mark.skipif(not CAN_METER, reason="needs glibc 2.33 or later")
 
 PROGRAM = """
-import ctypes, sys
+import ctypes, pydantic_core, sys
 libc, kept = ctypes.CDLL(None), []
 for line in sys.stdin:
     exec(line)
@@ -57,6 +57,10 @@ def test_kept_memory_is_counted(growth: Callable[[str], int], statement: str) ->
     [
         pytest.param("[bytes(size % 1000) for size in range(10_000)]", id="all cached sizes"),
         pytest.param("cycle = [bytes(1_000_000)]; cycle.append(cycle); del cycle", id="a cycle"),
+        pytest.param(
+            "[pydantic_core.from_json(f'\"{number:60}\"') for number in range(10_000)]",
+            id="cached strings",
+        ),
     ],
 )
 def test_freed_memory_is_not_counted(growth: Callable[[str], int], statement: str) -> None:
