@@ -15,6 +15,7 @@ from clusterctl.lab.demo.story import ADDRESS, Client, Lab, Outage
 from reconciler.decide.records import EventRecord
 from tests.benchmarks import machine, place
 from tests.benchmarks.observer import Observer
+from tests.support.lab.etcd_leader import make_leader
 
 Run = dict[str, Any]
 Fault = Callable[[Observer, Client], Awaitable[Run]]
@@ -89,7 +90,7 @@ async def _crash(
     cluster: Observer, client: Client, victim: str, head: str, button: str = "crash"
 ) -> Run:
     await cluster.leader()
-    await cluster.store.move_leader(head, timeout_s=5.0)
+    await make_leader(cluster.store, head)
     if await owner_of(cluster) != victim:
         await _command(cluster, "move", "web", "--to", victim)
     boot = (await cluster.records()).sessions[victim].boot_id

@@ -17,6 +17,7 @@ from clusterctl.lab import inside, plan
 from clusterctl.lab.demo.story import ADDRESS, PORT, STEP_S, Lab
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd import EtcdStore, TlsFiles
+from tests.support.lab.etcd_leader import make_leader
 
 SERVICE = Path(__file__).with_name("service.py")
 SERVERS = ("n1", "n2", "n3")
@@ -179,6 +180,6 @@ async def _move_leader(lab: Lab, server: str) -> None:
     tls = TlsFiles(settings.tls.ca, settings.tls.cert, settings.tls.key)
     store = EtcdStore.connect(settings.endpoints, tls, MonotonicClock())
     try:
-        await store.move_leader(server, timeout_s=5.0)
+        await make_leader(store, server)
     finally:
         await store.close()

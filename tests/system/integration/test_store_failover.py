@@ -11,6 +11,7 @@ from reconciler.adapters.etcd.watch import WatchTiming
 from reconciler.adapters.etcd.wire import LeaseAnswer, Wire
 from reconciler.ports.store import Put, Transaction, Unchanged
 from tests.support.lab.etcd_cluster import RELEASES, EtcdCluster
+from tests.support.lab.etcd_leader import make_leader
 
 pytestmark = [pytest.mark.integration, pytest.mark.long]
 WRITE = Transaction((Unchanged("/k", 0),), (Put("/k", b"v"),), guard="/k")
@@ -35,7 +36,7 @@ async def cluster(
 async def store(cluster: EtcdCluster) -> AsyncIterator[EtcdStore]:
     """A client at m1 that tries nothing again by itself. The leader is m3."""
     store = cluster.store(timing=PATIENT)
-    await store.move_leader("m3")
+    await make_leader(store, "m3")
     await store.get("/k")
     yield store
     await store.close()
@@ -71,7 +72,7 @@ async def test_a_renewal_from_before_a_change_of_the_leader_is_made_again(
     async def overtaken(wire: Wire, lease: int, timeout_s: float) -> LeaseAnswer:
         answer = await renew(wire, lease, timeout_s)
         terms.append(answer.header.term)
-        await store.move_leader("m2")
+        await make_leader(store, "m2")
         return answer
 
     monkeypatch.setattr(Wire, "keep_alive", overtaken)

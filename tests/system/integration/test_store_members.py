@@ -8,6 +8,7 @@ import pytest
 
 from reconciler.adapters.etcd.admin import EtcdAdmin, EtcdMember, MemberAway, NotCaughtUp
 from tests.support.lab.etcd_cluster import RELEASES, EtcdCluster
+from tests.support.lab.etcd_leader import make_leader
 
 pytestmark = pytest.mark.integration
 
@@ -49,7 +50,7 @@ async def test_a_learner_gets_its_vote_though_another_member_leads(
     cluster: EtcdCluster, admin: EtcdAdmin
 ) -> None:
     store = cluster.store()
-    await store.move_leader("m2")
+    await make_leader(store, "m2")
     member, peer_url = cluster.prepare()
     learner = await add(admin, peer_url)
     member.start()
