@@ -97,7 +97,7 @@ class Vault:
         return self._parse(found, model)
 
     def _remember(self, item: KeyValue) -> None:
-        """Keep a record for `_old`, in the order of use, and drop those that it would refuse."""
+        """Cache a record for `_old`. Evict expired ones, and the least recently used if full."""
         known, now = self._last_known, self.connection.clock.now()
         known.pop(item.key, None)
         known[item.key] = (now, item)

@@ -10,7 +10,7 @@ TIMEOUT_S = 5.0
 
 
 async def make_leader(store: Store, server: str) -> None:
-    """Retry, because etcd silently abandons a transfer that takes an election timeout."""
+    """Make `server` the leader. etcd abandons a transfer after an election timeout, so retry."""
     for _ in range(ATTEMPTS - 1):
         with suppress(Unavailable):
             return await store.move_leader(server, timeout_s=TIMEOUT_S)

@@ -66,7 +66,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--allocations",
         action="store_true",
-        help="also measure allocated memory; add no records of deleted names from the middle on",
+        help="also measure allocated memory; after 40%% of the days, reuse the names of records",
     )
     parser.add_argument("--dir", type=Path, help="for the lab and the samples")
     parser.add_argument("--check", type=Path, help="judge the samples of an earlier run")

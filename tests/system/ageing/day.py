@@ -41,8 +41,8 @@ def require_success(response: httpx2.Response) -> None:
 class Days:
     """`done` counts each activity once its effect was seen.
 
-    After `last_naming_day`, the two names that leave a lasting record are reused. All others
-    stay new, so a leak for each name still shows.
+    After `last_naming_day`, the temporary group and the guest resource reuse their names, because
+    each name leaves a lasting record. All other names stay new, so a leak per name still shows.
     """
 
     def __init__(self, cluster: Cluster, last_naming_day: int = sys.maxsize) -> None:

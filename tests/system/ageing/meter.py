@@ -53,13 +53,13 @@ def _serve(listener: socket.socket) -> None:
 
 
 def _reset_caches() -> None:
-    """Give the bounded caches of Python and pydantic a fixed size. They take years to fill."""
-    import pydantic_core  # not while Python reads its .pth files
+    """Reset the bounded caches of Python and pydantic, whose slow filling looks like a leak."""
+    import pydantic_core  # imported late: it is unavailable while .pth files are processed
 
     strings = [f"{number:06}" for number in range(_MANY_STRINGS)]
     pydantic_core.from_json(json.dumps(strings))  # displaces its 16,384 cached strings
     if sys.version_info[:2] != (3, 12):  # which never frees an interned string
-        for number in range(_MANY_STRINGS):  # their table doubles once, when its slots are used up
+        for number in range(_MANY_STRINGS):  # forces the pending resize of the intern table
             sys.intern(f"meter {number}")
     # The cache of attribute lookups keeps 4,096 names alive.
     (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()

@@ -72,7 +72,7 @@ async def test_a_renewal_from_before_a_change_of_the_leader_is_made_again(
     async def overtaken(wire: Wire, lease: int, timeout_s: float) -> LeaseAnswer:
         answer = await renew(wire, lease, timeout_s)
         terms.append(answer.header.term)
-        await make_leader(store, "m2")
+        await store.move_leader("m2")
         return answer
 
     monkeypatch.setattr(Wire, "keep_alive", overtaken)

@@ -34,7 +34,7 @@ def vault(connection: Connection) -> Vault:
     return Vault(connection)
 
 
-async def test_only_a_record_in_use_outlasts_the_store(connection, vault):
+async def test_only_a_recently_used_record_is_served_during_an_outage(connection, vault):
     for key in ("used", "idle"):
         await vault.get(key, Kept)
     connection.is_down = True
