@@ -49,6 +49,9 @@ START = """exec </dev/null >>/var/log/peer.log 2>&1
 mkdir -p /run/resource-agents
 printf %s "$0" >/etc/corosync/corosync.conf
 corosync && setsid -f pacemakerd"""
+DIAGNOSIS = """exec 2>&1
+timeout 10 crm_simulate --live-check --simulate
+grep -E 'warning|error|crit' /var/log/pacemaker/pacemaker.log | tail -n 20"""
 
 
 def is_installed() -> bool:
@@ -67,19 +70,23 @@ def configure(lab: Lab, *, tuned: bool, workload: Callable[[Element], None] | No
     whole = _configuration(plan.load(lab.directory), tuned=tuned)
     (workload or _add_web)(whole)
     text = tostring(whole, encoding="unicode")
+    _wait_online(lab)  # a change during the first election may never reach the winner
     _until(lab, "cibadmin", "--modify", "--scope", "configuration", "--xml-text", text)
 
 
 def settle(lab: Lab) -> None:
     """Wait until all servers are online and nothing is left to do."""
-    online = f"Online: [ {' '.join(place.servers_of(lab))} ]"
-    _until(lab, "sh", "-c", 'crm_mon -1 | grep -F "$0"', online)
+    _wait_online(lab)
     finish(lab)
 
 
 def finish(lab: Lab) -> None:
     """Wait until nothing is left to do."""
-    _until(lab, "crm_resource", "--wait", "--timeout=10s")
+    try:
+        _until(lab, "crm_resource", "--wait", "--timeout=10s")
+    except plan.LabError as error:  # the lab and its logs are removed afterwards
+        state = place.run_on(lab, place.SERVERS[0], "sh", "-c", DIAGNOSIS)
+        raise plan.LabError(f"{error}\n{state}") from None
 
 
 def set_target(lab: Lab, resource: str, role: str) -> None:
@@ -92,6 +99,11 @@ def switch_over(lab: Lab, clone: str, server: str) -> None:
     _until(lab, "crm_resource", "--resource", clone, "--move", "--promoted", "--node", server)
     finish(lab)
     _until(lab, "crm_resource", "--resource", clone, "--clear")
+
+
+def _wait_online(lab: Lab) -> None:
+    online = f"Online: [ {' '.join(place.servers_of(lab))} ]"
+    _until(lab, "sh", "-c", 'crm_mon -1 | grep -F "$0"', online)
 
 
 def _until(lab: Lab, *command: str) -> None:
