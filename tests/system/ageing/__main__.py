@@ -80,7 +80,7 @@ def _age(directory: Path, minutes: float, fewest_days: int, *, metered: bool) ->
     options = ("--servers", "3", "--stall-tolerance", "30")
     python, last_naming_day = Path(sys.executable), sys.maxsize
     if metered:
-        python = metered_python(directory / "venv", f"/{SOCKETS}", tuple(MODULES.values()))
+        python = metered_python(directory / "metered-venv", f"/{SOCKETS}", tuple(MODULES.values()))
         last_naming_day = days_before_middle(fewest_days)
     with (
         patch.object(sys, "executable", str(python)),  # a lab's servers use the caller's
