@@ -215,6 +215,10 @@ class Cluster:
             found.append(Item(key.decode(), len(key) + len(value), one.get("lease", 0)))
         return found
 
+    def leases(self) -> list[int]:
+        """Also those without keys: a logout leaves its session's lease to expire."""
+        return [one["id"] for one in self.etcdctl("lease", "list")["leases"]]
+
     def end_day(self, day: int) -> None:
         """Do at once what a day would do to everything that is kept for a limited time.
 
@@ -224,7 +228,7 @@ class Cluster:
         offsets = [self.root(server) / "run/clusterctl/wall-offset" for server in SERVERS]
         for path in (*offsets, self._offset_file):
             replace_file(path, str(day * DAY_S))
-        for lease in {item.lease for item in self.items()} - {0}:
+        for lease in self.leases():
             granted = self.etcdctl("lease", "timetolive", f"{lease:x}").get("granted-ttl", 0)
             if SHORTEST_RETENTION_S <= granted <= DAY_S:
                 self.etcdctl("lease", "revoke", f"{lease:x}")

@@ -132,7 +132,7 @@ def _store(cluster: Cluster) -> Sample:
             found[f"stored bytes: {area}"] += item.size
         elif not item.lease:
             found["keys: events that never expire"] += 1
-    return {**found, "leases: with keys": len({item.lease for item in items} - {0})}
+    return {**found, "leases": len(cluster.leases())}
 
 
 def _status() -> Sample:
