@@ -71,7 +71,7 @@ missing_packages() {
   for pair in ip:iproute2 nft:nftables nsenter:util-linux ipmi_sim:openipmi ipmitool:ipmitool; do
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
   done
-  case $wish in guest | bench) have fio || printf 'fio ' ;; esac
+  case $wish in long | guest | bench) have fio || printf 'fio ' ;; esac
   if [ "$wish" = bench ]; then
     have keepalived || printf 'keepalived '
     have haproxy || printf 'haproxy '
