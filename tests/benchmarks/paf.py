@@ -132,7 +132,19 @@ def _wait_for_replicas(lab: Lab) -> None:
     # The division fails until there are two.
     query = "select 1 / (count(*) / 2) from pg_stat_replication where state = 'streaming'"
     psql = (_program("psql"), f"host={ADDRESS} user=postgres connect_timeout=2", "-c", query)
-    place.run_until_success(lab, place.SERVERS[0], *psql)
+    try:
+        place.run_until_success(lab, place.SERVERS[0], *psql)
+    except plan.LabError as error:
+        states = "; ".join(f"{server}: {_processes(lab, server)}" for server in place.SERVERS)
+        raise plan.LabError(f"two replicas do not stream: {error}; {states}") from error
+
+
+def _processes(lab: Lab, server: str) -> str:
+    """Return the titles of PostgreSQL's processes, which show the state of replication."""
+    try:
+        return ", ".join(place.run_on(lab, server, "ps", "-Cpostgres", "-oargs=").splitlines())
+    except plan.LabError as error:
+        return str(error)
 
 
 def _program(name: str) -> str:

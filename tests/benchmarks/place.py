@@ -8,7 +8,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +24,7 @@ SERVERS = ("n1", "n2", "n3")
 QUIET_S = 1.0
 UP_S = 400.0
 START_RUNS = 7
+SHOW_S = 30.0
 
 
 def interpreter() -> str:
@@ -99,9 +100,19 @@ def lab_of(profile: str, specs: str, *options: str, servers: int = len(SERVERS))
         if specs:
             apply(lab, specs)
         yield lab
+    except Exception:
+        _show_cluster(lab)
+        raise
     finally:
         if (lab.directory / "lab.json").exists():
             lab.lab("down")
+
+
+def _show_cluster(lab: Lab) -> None:
+    """The events are removed with the lab, and a rare failure may not recur."""
+    for command in ("events", "status"):
+        with suppress(subprocess.TimeoutExpired):
+            print(lab.clusterctl(command, timeout_s=SHOW_S, check=False), file=sys.stderr)
 
 
 def servers_of(lab: Lab) -> list[str]:
