@@ -51,6 +51,8 @@ copy/2)
 esac
 # A replica ignores connect_timeout, and would ask a dead server at ever longer intervals.
 primary="host=$address port=$PGPORT tcp_user_timeout=2000 application_name=$(hostname)"
+# If the address moves during its login, only keepalives end a replica's wait for the reply.
+primary="$primary keepalives_idle=1 keepalives_interval=1"
 echo "primary_conninfo = '$primary'" >"$new/postgresql.auto.conf"
 if [ -e "$data" ] && pg_ctl --pgdata="$data" status >/dev/null 2>&1; then
   echo "PostgreSQL has started on this server; next: clusterctl drain $(hostname)" >&2
