@@ -140,7 +140,7 @@ PGSQL = Row(
             "rep_mode": "sync",
             "node_list": "n1 n2",
             "master_ip": "10.77.2.172",
-            "primary_conninfo_opt": "connect_timeout=2",
+            "primary_conninfo_opt": "connect_timeout=2 keepalives_idle=5 keepalives_interval=1",
         },
     ),
     by_hand=(f"{_CONTROL} stop", f"{_CONTROL} restart"),
