@@ -5,6 +5,7 @@ Both run the database, the agent and the parameters of the example.
 
 import asyncio
 import shutil
+import subprocess
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 from typing import Any
@@ -143,7 +144,7 @@ def _processes(lab: Lab, server: str) -> str:
     """Return the titles of PostgreSQL's processes, which show the state of replication."""
     try:
         return ", ".join(place.run_on(lab, server, "ps", "-Cpostgres", "-oargs=").splitlines())
-    except plan.LabError as error:
+    except (plan.LabError, subprocess.TimeoutExpired) as error:
         return str(error)
 
 

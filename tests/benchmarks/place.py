@@ -109,7 +109,7 @@ def lab_of(profile: str, specs: str, *options: str, servers: int = len(SERVERS))
 
 
 def _show_cluster(lab: Lab) -> None:
-    """The events are removed with the lab, and a rare failure may not recur."""
+    """Print events and status: they are removed with the lab, and a failure may not recur."""
     for command in ("events", "status"):
         with suppress(subprocess.TimeoutExpired):
             print(lab.clusterctl(command, timeout_s=SHOW_S, check=False), file=sys.stderr)
