@@ -100,7 +100,7 @@ def lab_of(profile: str, specs: str, *options: str, servers: int = len(SERVERS))
         if specs:
             apply(lab, specs)
         yield lab
-    except Exception:
+    except Exception:  # raised again, after showing what `lab down` removes
         _show_cluster(lab)
         raise
     finally:

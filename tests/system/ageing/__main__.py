@@ -102,7 +102,7 @@ def _age(directory: Path, minutes: float, fewest_days: int, *, metered: bool) ->
                 print(json.dumps(taken), file=file, flush=True)
                 if day == 1 or day % 10 == 0:
                     print(f"day {day} after {seconds:.0f} s: {_counts(days.done)}", flush=True)
-        except BaseException:
+        except BaseException:  # raised again, after saving the logs
             for command in ("status", "events"):
                 told = clusterctl(command, check=False)
                 (directory / f"{command}.txt").write_text(told.stdout + told.stderr)
