@@ -675,6 +675,7 @@ class GroupRunner:
         reasons = tuple(dict.fromkeys(reasons))
         slots = self._here.shown(self._here.specified())
         specs = self._state.specs
+        wanted_epoch = self._want.epoch if self._want else 0  # a new runner has none of its own
         found: dict[str, Any] = {
             "epoch": self._epoch,
             "phase": self.phase,
@@ -685,7 +686,7 @@ class GroupRunner:
             "start_ms": self.start_ms,
             "stop_ms": self.stop_ms,
             "retries": retries,
-            "proven": dict(self._start.came_up),
+            "proven": self._start.history(self._epoch or wanted_epoch),
             "stuck": self.stuck,
             "stray_hold": self._gate.hold or None,
             "outdated": self._is_outdated or None,

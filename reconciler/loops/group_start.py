@@ -12,6 +12,7 @@ from reconciler.decide.actions import LocalWant
 from reconciler.decide.local.ordering import OrderError
 from reconciler.decide.local.partial_runs import Rest, rest_without
 from reconciler.decide.ownership.final_actions import has_final_action
+from reconciler.decide.records import GroupStatus
 from reconciler.decide.snapshot import resource_digest
 from reconciler.loops.group_slots import GroupSlots
 from reconciler.loops.resource_slot import ResourceSlot
@@ -54,6 +55,8 @@ class GroupStart:
         self.came_up: dict[str, str] = {}
         self.was_online = False
         self._survivors: set[str] = set()
+        self._earlier: GroupStatus | None = None
+        self._has_read_earlier = False
 
     def begin_epoch(self) -> None:
         self.retries.clear()
@@ -64,6 +67,18 @@ class GroupStart:
         """Restore the list of successfully started resources after a restart of the agent."""
         self.came_up = dict(came_up)
         self.was_online = bool(came_up)
+
+    def history(self, epoch: int) -> dict[str, str]:
+        """Return `came_up`, plus what an earlier agent of this server reported for this epoch.
+
+        A stop deletes the saved list, but a group that stops without the store keeps its epoch.
+        """
+        cache = self._state.cache
+        if not self._has_read_earlier and cache.status_synced.is_set():
+            self._earlier = cache.group_status.get((self._state.me, self._here.group))
+            self._has_read_earlier = True
+        earlier = self._earlier
+        return (earlier.proven if earlier and earlier.epoch == epoch else {}) | self.came_up
 
     def note_up(self, names: Collection[str], resources: Mapping[str, Resource]) -> None:
         for name in names:
@@ -81,7 +96,7 @@ class GroupStart:
         """Return the resources that have ever started with their current spec, on any server."""
         if want.proven is None and not self.was_online:
             return frozenset(resources)  # granted by an older coordinator, which does not say
-        digests = {*self.came_up.values(), *(want.proven or ())}
+        digests = {*self.history(want.epoch).values(), *(want.proven or ())}
         return frozenset(n for n, r in resources.items() if resource_digest(r) in digests)
 
     async def find_survivors(self, resources: Mapping[str, Resource], want: LocalWant) -> None:

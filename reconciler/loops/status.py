@@ -207,7 +207,9 @@ class StatusLoop:
             status = runner.status()
             if status.phase is Phase.OFFLINE and not self._owns(group):
                 continue
-            if status.stuck or not self._reset_is_uncounted(group):
+            # Until it is read, an earlier agent's status may be the only record of what has run.
+            may_replace = state.cache.status_synced.is_set() and not self._reset_is_uncounted(group)
+            if status.stuck or may_replace:
                 records[keys.group_status(state.me, group)] = self._with_earlier_boot(status)
         self._texts = {key: self._text(key, record) for key, record in records.items()}
         return {key: text for key, (_, text) in self._texts.items()}

@@ -75,8 +75,10 @@ from specs.instances import is_instance, plain_name
 def park(case: GroupCase, record: Ownership, cause: Cause, *, wanted: Wanted) -> GroupPlan:
     """Leave the group without an owner, because it was stopped or has failed too often."""
     proof = proof_of_stop(case.snapshot, record) or Proof.NONE
-    if record.owner and has_one_primary(case.snapshot, case.name):
-        # The owner's report ends now, and the next promotion must not count as the first one.
+    # None counts every resource as started, and a released group keeps names without a digest.
+    has_history = record.proven is not None and not record.left_on
+    if record.owner and (has_history or has_one_primary(case.snapshot, case.name)):
+        # The owner's report ends now, and the next start or promotion must not count as the first.
         record = record.model_copy(update={"proven": proven_resources(case.snapshot, record)})
     new = record.model_copy(
         update={

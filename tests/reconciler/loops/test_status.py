@@ -131,3 +131,13 @@ async def test_nothing_is_kept_about_a_deleted_status():
     await server.publish("heard")
     await server.publish(None)
     assert KEY not in {*server.loop._written, *server.loop._revisions, *server.loop._texts}
+
+
+def test_an_earlier_agents_status_is_read_before_it_is_replaced():
+    server = Server()
+    state, key = server.state, KEYS.group_status("n1", "db")
+    starting = GroupStatus(group="db", server="n1", epoch=1, phase=Phase.STARTING)
+    loop = StatusLoop(state, lambda: {"db": Mock(status=lambda: starting)}, {}, "test")
+    assert key not in loop._wanted()
+    state.cache.status_synced.set()
+    assert key in loop._wanted()

@@ -1,0 +1,74 @@
+"""The cluster remembers which resources have run, because it is lenient with new ones."""
+
+import asyncio
+from collections.abc import Callable
+
+import pytest
+
+from reconciler.decide.records import OperationKind
+from tests.support.simulator import cluster_stop
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.monitors import happened
+from tests.support.simulator.play import never, play, until
+from tests.support.simulator.scenarios import all_up, ask, ownership
+from tests.support.simulator.variants import Variant
+
+Resume = Callable[[], object]
+
+
+async def group_stop(cluster: SimCluster) -> Resume:
+    await ask(cluster, OperationKind.STOP, "group/a")
+    return lambda: cluster.operate(OperationKind.START, "group/a", "n1")
+
+
+async def whole_cluster_stop(cluster: SimCluster) -> Resume:
+    await cluster_stop.stop(cluster)
+    return lambda: cluster_stop.start(cluster)
+
+
+async def store_outage_and_agent_restart(cluster: SimCluster) -> Resume:
+    cluster.world.store_stall_until = cluster.loop.now + 60.0
+    await until(cluster, lambda: happened(cluster, "group_stopped") > 0, "a stops")
+    cluster.crash_agent("n1")
+    return lambda: setattr(cluster.world, "store_stall_until", 0.0)
+
+
+@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("stop", [group_stop, whole_cluster_stop, store_outage_and_agent_restart])
+def test_a_resource_that_has_run_fails_over_after_the_first_stop(stop, seed):
+    """Taken for a new one, it would be retried on its server while the group is online."""
+
+    async def told(cluster: SimCluster) -> None:
+        await all_up(cluster)
+        resume = await stop(cluster)
+        await asyncio.sleep(3.0)
+        cluster.world.cannot_start.add("a-1")
+        resume()
+        await until(cluster, lambda: ownership(cluster).owner not in (None, "n1"), "a fails over")
+        assert sorted(ownership(cluster).proven) == ["a-0", "a-1"]
+
+    outcome = play(seed, told, variant=Variant(stop=("a",)))
+    assert outcome.violation is None, "\n".join(outcome.trace[-40:])
+
+
+@pytest.mark.parametrize("stop", [group_stop, whole_cluster_stop, store_outage_and_agent_restart])
+def test_a_resource_that_has_run_is_not_left_behind_after_the_first_stop(stop):
+    """Only a resource that never ran may stay on a server that releases its group."""
+
+    async def told(cluster: SimCluster) -> None:
+        await all_up(cluster)
+        resume = await stop(cluster)
+        await asyncio.sleep(3.0)
+        world = cluster.world
+        world.cannot_start.add("a-1")
+        resume()
+        async with asyncio.timeout(60.0):
+            while "a-0" not in world.hosts["n1"].active:  # noqa: ASYNC110
+                await asyncio.sleep(0.001)  # `until` could miss the short start
+        world.cannot_stop.add("a-1")
+        await until(cluster, lambda: happened(cluster, "group_stop_failed") > 0, "the stop fails")
+        assert "a-0" in world.hosts["n1"].active
+        await never(cluster, lambda: bool(ownership(cluster).withheld), "a-1 is left behind", 5.0)
+
+    outcome = play(1, told, variant=Variant(stop=("a",)))
+    assert outcome.violation is None, "\n".join(outcome.trace[-40:])
