@@ -71,7 +71,7 @@ class GroupStart:
     def history(self, epoch: int) -> dict[str, str]:
         """Return `came_up`, plus what an earlier agent of this server reported for this epoch.
 
-        A stop deletes the saved list, but a group that stops without the store keeps its epoch.
+        A stop deletes the local state's copy, but one during a store outage keeps the epoch.
         """
         cache = self._state.cache
         if not self._has_read_earlier and cache.status_synced.is_set():

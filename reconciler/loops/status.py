@@ -208,6 +208,7 @@ class StatusLoop:
             if status.phase is Phase.OFFLINE and not self._owns(group):
                 continue
             # Until it is read, an earlier agent's status may be the only record of what has run.
+            # Only the report of a failed stop is too urgent to wait.
             may_replace = state.cache.status_synced.is_set() and not self._reset_is_uncounted(group)
             if status.stuck or may_replace:
                 records[keys.group_status(state.me, group)] = self._with_earlier_boot(status)

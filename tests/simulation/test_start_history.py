@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
+from dataclasses import replace
 
 import pytest
 
@@ -29,6 +30,7 @@ async def whole_cluster_stop(cluster: SimCluster) -> Resume:
 async def store_outage_and_agent_restart(cluster: SimCluster) -> Resume:
     cluster.world.store_stall_until = cluster.loop.now + 60.0
     await until(cluster, lambda: happened(cluster, "group_stopped") > 0, "a stops")
+    assert ownership(cluster).epoch == 1
     cluster.crash_agent("n1")
     return lambda: setattr(cluster.world, "store_stall_until", 0.0)
 
@@ -71,4 +73,22 @@ def test_a_resource_that_has_run_is_not_left_behind_after_the_first_stop(stop):
         await never(cluster, lambda: bool(ownership(cluster).withheld), "a-1 is left behind", 5.0)
 
     outcome = play(1, told, variant=Variant(stop=("a",)))
+    assert outcome.violation is None, "\n".join(outcome.trace[-40:])
+
+
+@pytest.mark.parametrize(("kind", "to"), [(OperationKind.STOP, None), (OperationKind.MOVE, "n3")])
+def test_the_resources_of_a_deleted_group_are_new_again(kind, to):
+    async def told(cluster: SimCluster) -> None:
+        await all_up(cluster)
+        await ask(cluster, kind, "group/a", to)
+        assert sorted(ownership(cluster).proven) == ["a-0", "a-1"]
+        specs = cluster.specs
+        groups = {name: group for name, group in specs.groups.items() if name != "a"}
+        resources = {n: r for n, r in specs.resources.items() if r.spec.group != "a"}
+        revision = specs.revision + 1
+        cluster.specs = replace(specs, revision=revision, groups=groups, resources=resources)
+        cluster.apply("n1")
+        await until(cluster, lambda: ownership(cluster).proven == {}, "a is forgotten")
+
+    outcome = play(1, told)
     assert outcome.violation is None, "\n".join(outcome.trace[-40:])

@@ -75,7 +75,7 @@ from specs.instances import is_instance, plain_name
 def park(case: GroupCase, record: Ownership, cause: Cause, *, wanted: Wanted) -> GroupPlan:
     """Leave the group without an owner, because it was stopped or has failed too often."""
     proof = proof_of_stop(case.snapshot, record) or Proof.NONE
-    # None counts every resource as started, and a released group keeps names without a digest.
+    # Keep None, which counts every resource as started. A merge could drop a released resource.
     has_history = record.proven is not None and not record.left_on
     if record.owner and (has_history or has_one_primary(case.snapshot, case.name)):
         # The owner's report ends now, and the next start or promotion must not count as the first.

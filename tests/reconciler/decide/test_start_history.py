@@ -1,0 +1,25 @@
+"""What a group without an owner remembers of its resources' earlier starts."""
+
+import pytest
+
+from reconciler.decide.records import GroupStatus, Ownership, Phase, Wanted
+from reconciler.decide.roles.deleted import forget_deleted
+from tests.support.decide.build import KEYS, Scene, granted
+
+
+@pytest.mark.parametrize(("before", "after"), [({}, {"site": "digest"}), (None, None)])
+def test_a_stop_records_the_owners_report_unless_nothing_is_known(before, after):
+    scene = Scene().resource("site").own("n2", epoch=5, proven=before, wanted=Wanted.OFFLINE)
+    scene.release("n2", epoch=5).group_status["n2", "web"] = GroupStatus(
+        group="web", server="n2", epoch=5, phase=Phase.OFFLINE, proven={"site": "digest"}
+    )
+    parked = granted(scene.decide())
+    assert (parked.owner, parked.proven) == (None, after)
+
+
+@pytest.mark.parametrize("group", ["web", "web@n2"])
+def test_a_deleted_resource_is_forgotten(group):
+    record = Ownership(group=group, epoch=5, proven={"site": "digest", "gone": "digest"})
+    scene = Scene().resource("site").put("ownerships", group, record)
+    (write,) = forget_deleted(scene.snapshot(), KEYS)
+    assert write.record.proven == {"site": "digest"}
