@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from reconciler.decide.records import OperationKind
+from reconciler.decide.servers.first_start import has_run
 from tests.support.simulator import cluster_stop
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.monitors import happened
@@ -88,7 +89,13 @@ def test_the_resources_of_a_deleted_group_are_new_again(kind, to):
         revision = specs.revision + 1
         cluster.specs = replace(specs, revision=revision, groups=groups, resources=resources)
         cluster.apply("n1")
-        await until(cluster, lambda: ownership(cluster).proven == {}, "a is forgotten")
+        await until(cluster, lambda: ownership(cluster).owner is None, "a stops")
+        await asyncio.sleep(3.0)
+        cluster.world.cannot_start.add("a-1")
+        cluster.specs = replace(specs, revision=revision + 1)
+        cluster.apply("n1")
+        await until(cluster, lambda: happened(cluster, "resource_start_failed") > 0, "a starts")
+        assert not has_run(cluster.agents["n1"].state.snapshot(), "a", "a-1")
 
     outcome = play(1, told)
     assert outcome.violation is None, "\n".join(outcome.trace[-40:])

@@ -53,7 +53,7 @@ def _may_have_run_without_roles(change: Change, resource: str, group: str) -> bo
     if had_instances and not owned.owner:
         return False  # a deleted resource with instances returns, as in a rollback
     status = records.group_status.get((owned.owner or "", group))
-    return bool((owned.proven or {}).get(resource) or (status and resource in status.proven))
+    return resource in (owned.proven or {}) or bool(status and resource in status.proven)
 
 
 def _refuse_restored(change: Change, resource: str) -> None:

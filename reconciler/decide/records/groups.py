@@ -70,12 +70,12 @@ class Ownership(CausedRecord):
     being stopped. `migrated` means that the group arrived by live migration: the owner resumes what
     was copied to it.
 
-    `proven` maps each resource that has come up once to the digest of its spec then; None means
-    that an older coordinator granted the group, so nothing is known. `partial` means that every
-    server failed to start the whole group, so the owner runs what it can. `resets` are wall-clock
-    times within the last hour at which the group caused a server reset because it could not be
-    stopped. `asked_wall` is when an operator was asked whether the group may fail over (0: not
-    asked).
+    `proven` maps each resource that has come up once to the digest of its spec then. A name without
+    a digest, such as a deleted resource's, counts as new. None means that an older coordinator
+    granted the group, so nothing is known. `partial` means that every server failed to start the
+    whole group, so the owner runs what it can. `resets` are wall-clock times within the last hour
+    at which the group caused a server reset because it could not be stopped. `asked_wall` is when
+    an operator was asked whether the group may fail over (0: not asked).
 
     `adopting` means that the group ran before the grant, and that its owner has not taken all of it
     over yet. `left_on` is the server on which the group is, or is about to be, left running outside

@@ -496,6 +496,7 @@ def test_a_server_that_never_joined_can_be_confirmed_for_the_first_promotion(
         (True, {"db": {"left_on": "n1", "proven": {"pg": "digest"}}}, True),
         (False, {"db": {"proven": {}}}, False),
         (False, {"db": {"proven": {"pg": "digest"}}}, True),
+        (False, {"db": {"proven": {"pg": ""}}}, True),
         (False, {"db": {"proven": {"pg": "digest"}}, "db@n1": {}}, False),
         (False, {"db": {"owner": "n1", "proven": {"pg": "digest"}}, "db@n1": {}}, True),
     ],

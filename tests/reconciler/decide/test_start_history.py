@@ -17,9 +17,18 @@ def test_a_stop_records_the_owners_report_unless_nothing_is_known(before, after)
     assert (parked.owner, parked.proven) == (None, after)
 
 
-@pytest.mark.parametrize("group", ["web", "web@n2"])
-def test_a_deleted_resource_is_forgotten(group):
+@pytest.mark.parametrize(
+    ("group", "kept"),
+    [("web", {"site": "digest", "gone": ""}), ("web@n2", {"site": "digest"})],
+)
+def test_a_deleted_resource_is_forgotten(group, kept):
     record = Ownership(group=group, epoch=5, proven={"site": "digest", "gone": "digest"})
     scene = Scene().resource("site").put("ownerships", group, record)
     (write,) = forget_deleted(scene.snapshot(), KEYS)
-    assert write.record.proven == {"site": "digest"}
+    assert write.record.proven == kept
+    assert not list(forget_deleted(scene.put("ownerships", group, write.record).snapshot(), KEYS))
+
+
+def test_a_released_resource_is_not_forgotten():
+    scene = Scene().own(None, proven={"gone": "digest"}, left_on="n2")
+    assert not list(forget_deleted(scene.snapshot(), KEYS))
