@@ -75,11 +75,13 @@ from specs.instances import is_instance, plain_name
 def park(case: GroupCase, record: Ownership, cause: Cause, *, wanted: Wanted) -> GroupPlan:
     """Leave the group without an owner, because it was stopped or has failed too often."""
     proof = proof_of_stop(case.snapshot, record) or Proof.NONE
-    # Keep None, which counts every resource as started. A merge could drop a released resource.
-    has_history = record.proven is not None and not record.left_on
-    if record.owner and (has_history or has_one_primary(case.snapshot, case.name)):
-        # The owner's report ends now, and the next start or promotion must not count as the first.
+    # The owner's report ends now, and the next start or promotion must not count as the first one.
+    if record.owner and has_one_primary(case.snapshot, case.name):
         record = record.model_copy(update={"proven": proven_resources(case.snapshot, record)})
+    elif record.owner and record.proven is not None and not record.left_on:
+        # Only add to it: `forget_deleted` decides what remains of a deleted resource.
+        proven = record.proven | (proven_resources(case.snapshot, record) or {})
+        record = record.model_copy(update={"proven": proven})
     new = record.model_copy(
         update={
             "owner": None,

@@ -7,7 +7,10 @@ from reconciler.decide.roles.deleted import forget_deleted
 from tests.support.decide.build import KEYS, Scene, granted
 
 
-@pytest.mark.parametrize(("before", "after"), [({}, {"site": "digest"}), (None, None)])
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [({}, {"site": "digest"}), ({"gone": "old"}, {"gone": "old", "site": "digest"}), (None, None)],
+)
 def test_a_stop_records_the_owners_report_unless_nothing_is_known(before, after):
     scene = Scene().resource("site").own("n2", epoch=5, proven=before, wanted=Wanted.OFFLINE)
     scene.release("n2", epoch=5).group_status["n2", "web"] = GroupStatus(
