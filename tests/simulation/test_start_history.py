@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from reconciler.decide.records import OperationKind
+from reconciler.decide.records import GroupStatus, OperationKind
 from reconciler.decide.servers.first_start import has_run
 from tests.support.simulator import cluster_stop
 from tests.support.simulator.cluster import SimCluster
@@ -98,4 +98,25 @@ def test_the_resources_of_a_deleted_group_are_new_again(kind, to):
         assert not has_run(cluster.agents["n1"].state.snapshot(), "a", "a-1")
 
     outcome = play(1, told)
+    assert outcome.violation is None, "\n".join(outcome.trace[-40:])
+
+
+def report(cluster: SimCluster) -> GroupStatus:
+    item = cluster.world.state.get(cluster.keys.group_status("n1", "a"))
+    return GroupStatus.from_bytes(item.value)
+
+
+def test_a_restarted_agent_repeats_the_history_in_its_first_status():
+    """A server can be lost while its new agent still confirms the stop, at epoch 0."""
+
+    async def told(cluster: SimCluster) -> None:
+        await all_up(cluster)
+        resume = await store_outage_and_agent_restart(cluster)
+        await asyncio.sleep(3.0)  # the new agent starts without the store
+        cluster.world.hosts["n1"].hung_drivers = True
+        resume()
+        await until(cluster, lambda: report(cluster).epoch == 0, "the new agent reports")
+        assert sorted(report(cluster).proven) == ["a-0", "a-1"]
+
+    outcome = play(1, told, variant=Variant(stop=("a",)))
     assert outcome.violation is None, "\n".join(outcome.trace[-40:])

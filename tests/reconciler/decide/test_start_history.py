@@ -35,3 +35,11 @@ def test_a_deleted_resource_is_forgotten(group, kept):
 def test_a_released_resource_is_not_forgotten():
     scene = Scene().own(None, proven={"gone": "digest"}, left_on="n2")
     assert not list(forget_deleted(scene.snapshot(), KEYS))
+
+
+def test_the_end_of_a_release_leaves_the_history_unchanged():
+    left = {"left_on": "n2", "releasing": True, "wanted": Wanted.OFFLINE}
+    scene = Scene().resource("site").own("n2", epoch=5, proven={"site": ""}, **left)
+    scene.release("n2", epoch=5).status("n2", epoch=5, site="active")
+    parked = granted(scene.decide())
+    assert (parked.owner, parked.proven) == (None, {"site": ""})
