@@ -1,5 +1,6 @@
 """A newly installed Redis is an empty primary. It must never replace the data of the real one."""
 
+import re
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -86,3 +87,28 @@ def test_the_primary_with_data_crashes_beside_an_empty_one(
         "the replicas follow the chosen primary",
         WAIT_S,
     )
+
+
+def test_a_redis_that_ran_without_roles_keeps_its_keys_when_it_returns_with_them(
+    lab: LabUnderTest, tmp_path: Path
+) -> None:
+    """A move drops the deleted resource's name, so `apply` takes it for a new one."""
+    specs = tmp_path / "redis.yaml"
+    specs.write_text(REDIS.more_specs.replace("primary-replica", "once"))
+    clusterctl("apply", "-f", str(specs), "--wait")
+    owner = lab.records().groups["redis"].owner
+    other = next(server for server in SERVERS if server != owner)
+    redis(lab, owner, "replicaof", "no", "one")
+    assert redis(lab, owner, "set", "row", "kept") == ["OK"]
+    clusterctl("stop", "resource/redis-server")
+    clusterctl("delete", "resource/redis-server", "--yes")
+    clusterctl("move", "redis", "--to", other)
+
+    specs.write_text(REDIS.more_specs)
+    clusterctl("apply", "-f", str(specs))
+    wait_for_role(lab, other, "primary")
+    # This advice is given only by a start that was refused after the promotion.
+    refusal = re.compile(r"would discard the data in /var/lib/redis/\S+; move it aside")
+    eventually(lambda: bool(refusal.search(why())), "the file with the keys is named", WAIT_S)
+    assert not redis(lab, owner, "ping")
+    assert "kept" in lab.output(owner, "grep", "-rhao", "kept", "/var/lib/redis/appendonlydir")
