@@ -80,7 +80,8 @@ def park(case: GroupCase, record: Ownership, cause: Cause, *, wanted: Wanted) ->
         record = record.model_copy(update={"proven": proven_resources(case.snapshot, record)})
     elif record.owner and record.proven is not None and not record.left_on:
         # Only add to it: `forget_deleted` decides what remains of a deleted resource.
-        proven = record.proven | (proven_resources(case.snapshot, record) or {})
+        deleted = dict.fromkeys(_deleted_since_start(case, record.owner), "")
+        proven = deleted | record.proven | (proven_resources(case.snapshot, record) or {})
         record = record.model_copy(update={"proven": proven})
     new = record.model_copy(
         update={
@@ -100,6 +101,12 @@ def park(case: GroupCase, record: Ownership, cause: Cause, *, wanted: Wanted) ->
     reason = Reason.of("group_parked", group=case.name, epoch=record.epoch, reason=cause.text)
     write = ownership_write(case.snapshot, case.keys, case.name, new, reason)
     return GroupPlan(ownership=write, verdict=verdict)
+
+
+def _deleted_since_start(case: GroupCase, owner: str) -> list[str]:
+    """Return the resources that the owner has run, and that no longer exist."""
+    status = case.snapshot.group_status.get((owner, case.name))
+    return sorted(status.proven.keys() - case.snapshot.specs.resources.keys()) if status else []
 
 
 def unowned_verdict(case: GroupCase, record: Ownership) -> Verdict:

@@ -20,6 +20,16 @@ def test_a_stop_records_the_owners_report_unless_nothing_is_known(before, after)
     assert (parked.owner, parked.proven) == (None, after)
 
 
+def test_a_stop_keeps_the_name_of_a_resource_that_was_deleted_in_its_first_epoch():
+    """`apply` refuses roles for it, and advises that stop."""
+    scene = Scene().resource("site").own("n2", epoch=5, proven={}, wanted=Wanted.OFFLINE)
+    ran = {"site": "digest", "gone": "digest"}
+    scene.release("n2", epoch=5).group_status["n2", "web"] = GroupStatus(
+        group="web", server="n2", epoch=5, phase=Phase.OFFLINE, proven=ran
+    )
+    assert granted(scene.decide()).proven == {"site": "digest", "gone": ""}
+
+
 @pytest.mark.parametrize(
     ("group", "kept"),
     [("web", {"site": "digest", "gone": ""}), ("web@n2", {"site": "digest"})],
