@@ -71,6 +71,11 @@ def test_a_forced_start_after_a_restore_succeeds_once_its_server_has_booted() ->
 
 
 @pytest.mark.long
+def test_a_forced_start_succeeds_after_a_restore_that_is_confirmed_late() -> None:
+    assert run_seed(11859215, 5, roles=True).violation is None
+
+
+@pytest.mark.long
 def test_a_server_stops_in_time_after_a_false_report_during_a_short_cut() -> None:
     assert run_seed(126444146, 5, roles=True).violation is None
 

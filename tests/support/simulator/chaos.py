@@ -122,8 +122,9 @@ async def _until_wishes_are_stored(cluster: SimCluster) -> None:
 def _look_again(cluster: SimCluster) -> None:
     """A person does, too: a late power command may have come after the calm began; no server could
     run a group when it was asked for, or a backup has forgotten the wish."""
-    if not all(host.powered for host in cluster.world.hosts.values()):
-        # A start is refused until its server has booted.
+    is_restoring = any(restoring.was_missed_by(cluster, name) for name in cluster.names)
+    if is_restoring or not all(host.powered for host in cluster.world.hosts.values()):
+        # A start is refused until its server has booted, and until a restore is complete.
         cluster.loop.call_later(PATIENCE_S, _start_what_was_stopped, cluster, context=Context())
     for name in cluster.names:
         if not cluster.world.hosts[name].powered and restoring.was_missed_by(cluster, name):
