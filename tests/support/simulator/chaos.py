@@ -124,7 +124,8 @@ def _look_again(cluster: SimCluster) -> None:
     run a group when it was asked for, or a backup has forgotten the wish."""
     is_restoring = any(restoring.was_missed_by(cluster, name) for name in cluster.names)
     if is_restoring or not all(host.powered for host in cluster.world.hosts.values()):
-        # A start is refused until its server has booted, and until a restore is complete.
+        # A start is refused until its server has booted. A primary can be chosen only once
+        # a restore is complete.
         cluster.loop.call_later(PATIENCE_S, _start_what_was_stopped, cluster, context=Context())
     for name in cluster.names:
         if not cluster.world.hosts[name].powered and restoring.was_missed_by(cluster, name):
