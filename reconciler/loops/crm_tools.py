@@ -5,7 +5,6 @@ Their attributes are kept in the store. `reconciler.crm_tools.commands` interpre
 
 import asyncio
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -78,7 +77,7 @@ class CrmTools:
     async def answer(self, call: Call) -> Answer:
         """Handle one call, and return its response once its change is stored."""
         if call.meta.get("notify") == "true":
-            await self._read_attributes()
+            await self._read_attributes(call.resource)
         snapshot = self._state.snapshot()
         if snapshot is None:
             return _not_now(call, "this server has not read the cluster's specs yet")
@@ -119,13 +118,16 @@ class CrmTools:
             attributes[server] = {name: value for name, value in known.items() if value is not None}
         return replace(view, attributes=attributes)
 
-    async def _read_attributes(self) -> None:
+    async def _read_attributes(self, resource: str) -> None:
         """Update the cached attributes: instances exchange values between two notifications."""
         state = self._state
-        with suppress(StoreError):  # without the store nothing can have changed
+        try:
             listing = await state.store.list(state.keys.attributes(""), timeout_s=TIMEOUT_S)
-            for item in listing.items:
-                state.cache.put(item.key, item, listing.revision)
+        except StoreError:  # the call is answered from the cache
+            state.attribute_errors[resource] += 1
+            return
+        for item in listing.items:
+            state.cache.put(item.key, item, listing.revision)
 
 
 async def store_change(state: AgentState, snapshot: Snapshot, resource: str, change: Change) -> str:
@@ -133,7 +135,6 @@ async def store_change(state: AgentState, snapshot: Snapshot, resource: str, cha
     if change.where != CLUSTER and change.where not in snapshot.specs.servers:
         return f"there is no server {change.where}"
     key = state.keys.attributes(change.where)
-    problem = "other writers keep changing the same attributes"
     for _ in range(TRIES):
         snapshot = state.snapshot() or snapshot
         if (rights := right_to_write(snapshot, resource)) is None:
@@ -152,13 +153,16 @@ async def store_change(state: AgentState, snapshot: Snapshot, resource: str, cha
             writes = Transaction(compared, (Put(key, value),), key)
             result = await state.store.commit(writes)
         except (NotRead, StoreError) as error:
+            if isinstance(error, StoreError) or isinstance(error.__cause__, StoreError):
+                state.attribute_errors[resource] += 1
             return str(error)
         if result.succeeded:
             state.cache.apply_own(key, value, result.revision)
             return ""
         for name, item in result.found.items():
             state.cache.put(name, item, result.revision)
-    return problem
+    state.attribute_errors[resource] += 1
+    return "other writers keep changing the same attributes"
 
 
 async def _are_current(state: AgentState, sessions: tuple[tuple[str, int], ...]) -> bool:

@@ -12,7 +12,7 @@ from functools import partial
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records.roles import InstanceRole, Intent, Stage
 from reconciler.decide.roles.by_hand import is_settled
-from reconciler.decide.roles.changes import Notice
+from reconciler.decide.roles.changes import Notice, is_promotion_unfinished
 from reconciler.decide.roles.election import elects, why_promotion_is_unsafe
 from reconciler.decide.roles.first_primary import why_not_first
 from reconciler.decide.roles.instances import (
@@ -189,10 +189,12 @@ class Instance:
             finally:
                 self.notice = None
 
-    async def _notify(self, notice: Notice) -> None:
+    async def _notify(self, notice: Notice) -> bool:
+        """Run a notification. Return False if the resource agent could not reach its attributes."""
         async with self._told(notice):
             if self.role is InstanceRole.STOPPED:
-                return
+                return True
+            errors = self._state.attribute_errors[self.name]
             try:
                 await self.driver.run_action("notify", self._always())
             except ResourceError as error:  # as under Pacemaker, that changes nothing
@@ -205,10 +207,18 @@ class Instance:
             if notice.stage is Stage.POST and notice.operation in ("start", "promote"):
                 self._checked_at = float("-inf")  # the monitor sets the new scores
                 self._joined_at = self._state.clock.now()
+            return self._state.attribute_errors[self.name] == errors
+
+    @property
+    def is_promotion_unfinished(self) -> bool:
+        """Return whether this primary's promotion was interrupted, and must be repeated."""
+        snapshot = self._state.snapshot() if self.role is InstanceRole.PRIMARY else None
+        return snapshot is not None and is_promotion_unfinished(snapshot, self.group)
 
     async def promote(self, permit: Permit, *, is_forced: bool = False) -> None:
         """Promote the instance, with `turn` held. Raises `ResourceError` or `PermitExpired`."""
         me, began = self._state.me, self._state.clock.now()
+        is_elected = self.is_promotion_unfinished
         async with self.step("promote", Intent(promote=(me,)), permit) as notice:
             roles = notice.roles if notice else {}
             rivals = [name for name, role in roles.items() if role is InstanceRole.PRIMARY]
@@ -219,8 +229,10 @@ class Instance:
                 raise PermitExpired("the cluster's state is unknown")
             if why := why_not_first(snapshot, self.group, me, is_forced=is_forced):
                 raise PermitExpired(why)  # a primary was found during the notifications
-            if notice and (why := why_promotion_is_unsafe(snapshot, self.group, roles)):
+            why = why_promotion_is_unsafe(snapshot, self.group, roles)
+            if why and notice and not is_elected:
                 raise ResourceError(why, retry=False)
+            errors = self._state.attribute_errors[self.name]
             try:
                 await self.driver.run_action("promote", permit, self._list_processes)
             except BaseException:  # also a cancellation: the promotion may still complete
@@ -231,7 +243,12 @@ class Instance:
                 self.set_role(InstanceRole.PRIMARY)
             else:  # `galera` also reports a success when it finds no cluster to join
                 self.set_role(await self._definite_role(permit))
+            if is_single and notice and self._state.attribute_errors[self.name] != errors:
+                # The Redis agent ignores that it could not record the new primary.
+                raise PermitExpired("the resource agent could not store its attributes")
         self._checked_at = float("-inf")
+        if self.is_promotion_unfinished:
+            raise PermitExpired("the replicas have not been notified of the promotion")
         if not is_single and self.role is not InstanceRole.PRIMARY:
             return
         if (snapshot := self._state.snapshot()) is not None:

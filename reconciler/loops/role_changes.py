@@ -47,7 +47,8 @@ class Step:
 class RoleChanges:
     """This server's part in the changes of one group.
 
-    `role` returns the role of its instance, and `notify` runs a notification on it.
+    `role` returns the role of its instance, and `notify` runs a notification on it. That returns
+    False if the resource agent could not reach its attributes.
     """
 
     def __init__(
@@ -55,12 +56,12 @@ class RoleChanges:
         state: AgentState,
         group: str,
         role: Callable[[], InstanceRole],
-        notify: Callable[[Notice], Awaitable[None]],
+        notify: Callable[[Notice], Awaitable[bool]],
     ) -> None:
         self._state, self._group, self._role, self._notify = state, group, role, notify
         self._wake = state.new_wake()
         self._is_acting = False
-        self._notified = 0
+        self._notified = self._to_repeat = 0
 
     @asynccontextmanager
     async def step(self, step: Step) -> AsyncIterator[Notice | None]:
@@ -82,8 +83,9 @@ class RoleChanges:
                     finished = (*change.finished, step.operation)
                     late = changes.late_after(self._look(step), told)
                     primary = changes.primary_after(told, self._role())
+                    done = {"promoting": ""} if step.operation == "promote" else {}
                     await self._update(
-                        step, actor="", finished=finished, late=late, primary=primary
+                        step, actor="", finished=finished, late=late, primary=primary, **done
                     )
         finally:
             self._is_acting = False
@@ -148,6 +150,9 @@ class RoleChanges:
                     "incarnation": own.incarnation,
                     "asked": (),
                 }
+                is_promotion = step.operation == "promote" and bool(step.notify_s)
+                if is_promotion and self._role() is not InstanceRole.PRIMARY:
+                    mine["promoting"] = snapshot.me
                 # After a lost reply this is repeated, because only a compare proves the take.
                 mine["number"] = known.number + 1
                 if await self._write(
@@ -252,14 +257,19 @@ class RoleChanges:
         return snapshot is not None and not changes.may_miss_a_step(snapshot, self._group, me, role)
 
     async def serve(self) -> bool:
-        """Answer another server's step, or free the record. Return False if a write has failed."""
+        """Answer another server's step, or free the record. Return False to be called again."""
         state = self._state
         while (known := self._known()).actor not in ("", state.me):
             if (snapshot := state.snapshot()) is None or not changes.is_asked(snapshot, known):
                 return True
             if known.stage is Stage.ROLL_CALL or known.number == self._notified:
                 return await self._write(known, answers={**known.answers, state.me: self._role()})
+            if known.number == self._to_repeat and not session_proven(snapshot):
+                return False
+            has_attributes = await self._notify(notice_of(known, known.stage))
+            if not has_attributes and (known.stage, known.operation) == (Stage.POST, "promote"):
+                self._to_repeat = known.number  # a Redis replica reads its new primary from them
+                return False
             self._notified = known.number
-            await self._notify(notice_of(known, known.stage))
         is_left = bool(known.actor) and not self._is_acting  # by a failed step or an earlier agent
         return not is_left or await self._write(known, actor="", finished=())

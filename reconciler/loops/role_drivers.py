@@ -249,6 +249,8 @@ class RoleDriver(_NoMigration):
             return Observation(ResourceState.PARTIAL, "it was promoted by hand")
         if role is InstanceRole.PRIMARY and not self._is_promoted and self._is_found():
             return Observation(ResourceState.PARTIAL, "the replicas have not been notified of it")
+        if instance is not None and not self._is_promoted and instance.is_promotion_unfinished:
+            return Observation(ResourceState.PARTIAL, "its promotion was interrupted")
         if role is InstanceRole.PRIMARY:
             return Observation(ResourceState.ACTIVE)
         if self._is_promoted or role is InstanceRole.FAILED_PRIMARY:
@@ -334,7 +336,8 @@ class RoleDriver(_NoMigration):
             # After a switchover by hand, the replicas still need the notifications of a promotion.
             # Only a promotion corrects the Redis agent's record of the primary that it probed last.
             had_rival = self._is_marked() or why_admin_chooses(snapshot, self._group)
-            if instance.role is InstanceRole.REPLICA or (is_primary and had_rival):
+            is_repeated = (is_primary and had_rival) or instance.is_promotion_unfinished
+            if instance.role is InstanceRole.REPLICA or is_repeated:
                 both = Permit(own.epoch, lambda: permit.is_valid() and own.is_valid())
                 await instance.promote(both, is_forced=is_forced)
             elif is_primary and self._is_found():

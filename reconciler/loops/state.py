@@ -5,6 +5,7 @@ Each loop updates its own part of the state and then calls `wake`. This module m
 
 import asyncio
 import random
+from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from types import MappingProxyType
 from typing import Any
@@ -139,6 +140,7 @@ class AgentState:
         self.links: LinkReport | None = None
         self.strays: StrayReport | None = None
         self.possible_rivals: set[str] = set()  # see `loops.divergence`
+        self.attribute_errors: Counter[str] = Counter()  # failed store calls, by resource
         self.failovers: dict[str, FailoverReport] = {}
         self.local_fences: dict[str, LocalFence] = {}
         self.announced_proof: Reason | None = None  # of the last fence attempt; see `announce`

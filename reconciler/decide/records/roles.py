@@ -52,6 +52,7 @@ class RoleChange(Record):
     roll call at the start of the change. `finished` lists the operations of `intent` that are done.
     `late` maps each server that did not answer in time to the epoch of its instance. `primary` is
     the server that the instances still take for the primary, because no demotion was announced.
+    `promoting` is the server whose promotion has begun, until its last notification is done.
     """
 
     group: str
@@ -67,3 +68,4 @@ class RoleChange(Record):
     finished: tuple[str, ...] = ()
     late: dict[str, int] = Field(default_factory=dict)
     primary: str = ""
+    promoting: str = ""

@@ -89,6 +89,13 @@ def primary_after(change: RoleChange, own: InstanceRole) -> str:
     return change.primary or next(adopted, "")
 
 
+def is_promotion_unfinished(snapshot: Snapshot, group: str) -> bool:
+    """Return whether this server has begun a promotion, and has not announced its end."""
+    stored = snapshot.changes.get(group)
+    is_begun = stored is not None and stored.record.promoting == snapshot.me
+    return is_begun and has_one_primary(snapshot, group)
+
+
 def continues(snapshot: Snapshot, group: str, operation: str) -> bool:
     """Return whether this server's step is the next one of the last change.
 

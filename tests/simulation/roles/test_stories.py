@@ -2,7 +2,15 @@
 
 import pytest
 
-from tests.simulation.roles import by_hand, elections, failures, first_primary, operations, restores
+from tests.simulation.roles import (
+    by_hand,
+    elections,
+    failures,
+    first_primary,
+    interruptions,
+    operations,
+    restores,
+)
 from tests.support.simulator.chaos import run_seed
 from tests.support.simulator.play import Story, play
 from tests.support.simulator.variants import Variant
@@ -23,6 +31,8 @@ QUICK = (
     failures.promote_completes_late,
     failures.two_primaries_are_found,
     first_primary.found_primary_misses_a_roll_call,
+    interruptions.new_primary_cannot_be_recorded,
+    interruptions.agent_dies_before_the_last_notification,
     restores.chosen_primary_fails_after_a_restore,
     by_hand.switch_to_a_rebooted_replica,
     by_hand.switch_to_a_server_whose_agent_hangs,
@@ -44,6 +54,7 @@ CASES = [
         *operations.STORIES,
         *failures.STORIES,
         *first_primary.STORIES,
+        *interruptions.STORIES,
         *restores.STORIES,
         *elections.STORIES,
         *by_hand.STORIES,

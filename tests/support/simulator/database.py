@@ -22,6 +22,8 @@ class Database:
     `unanswered`: on these servers the monitor times out. `slow_monitor_s`: it takes this long.
     `crashed`: on these servers the monitor reports a stopped instance as a failed primary.
     `patient`: on these servers a promotion neither ends nor times out.
+    `follows`: unless None, a promotion records its server in an attribute, as the Redis agent does,
+    and this maps each replica to the server that it has read there in `post-promote`.
     `actions` records (server, action, notice) at the beginning of each.
     """
 
@@ -38,4 +40,5 @@ class Database:
     notifies: bool = True
     monitor_s: float = 2.0
     patient: set[str] = field(default_factory=set)
+    follows: dict[str, str] | None = None
     actions: list[tuple[str, str, Notice | None]] = field(default_factory=list)

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from reconciler.crm_tools.commands import Call
-from reconciler.decide.records.roles import InstanceRole
+from reconciler.decide.records.roles import InstanceRole, Stage
 from reconciler.decide.roles.changes import Notice
 from reconciler.loops.crm_tools import CrmTools
 from reconciler.loops.state import AgentState
@@ -66,6 +66,12 @@ class SimResourceAgent:
         if (known.output.strip() or None) != score:
             change = ["-D"] if score is None else ["-v", score]
             await self._tools.answer(Call("crm_master", [*whose, *change], NAME))
+
+    async def last_primary(self, *options: str) -> str:
+        """Read or write the attribute. Like the Redis agent, ignore a failure."""
+        arguments = ["--type", "crm_config", "--name", "primary", "-q", *options]
+        call = Call("crm_attribute", arguments, NAME, {"notify": "true"})
+        return (await self._tools.answer(call)).output.strip()
 
     async def depose(self, server: str) -> None:
         """Like PAF, repeat the write until it is read back."""
@@ -192,6 +198,16 @@ class SimInstance(SimProgram):
                 raise ResourceError(f"its {action} took longer than {TIMEOUT_S:g} s")
         if action != "notify" and (begun.process is None or begun.process is not self._running):
             raise ResourceError(f"its {action}: not running", retry=False)
+        if database.follows is not None:
+            await self._follow(database.follows, action, notice)
+
+    async def _follow(self, follows: dict[str, str], action: str, notice: Notice | None) -> None:
+        is_over = notice and (notice.stage, notice.operation) == (Stage.POST, "promote")
+        if action == "promote":
+            follows.pop(self._server, None)
+            await self._agent.last_primary("-v", self._server)
+        elif is_over and self._server not in notice.intent.promote:
+            follows[self._server] = await self._agent.last_primary("--query")
 
     async def _refuse_if_behind(self, notice: Notice | None) -> None:
         positions = self._database.positions
