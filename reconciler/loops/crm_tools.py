@@ -124,7 +124,7 @@ class CrmTools:
         try:
             listing = await state.store.list(state.keys.attributes(""), timeout_s=TIMEOUT_S)
         except StoreError:  # the call is answered from the cache
-            state.attribute_errors[resource] += 1
+            state.failed_attribute_reads[resource] += 1
             return
         for item in listing.items:
             state.cache.put(item.key, item, listing.revision)
@@ -154,14 +154,14 @@ async def store_change(state: AgentState, snapshot: Snapshot, resource: str, cha
             result = await state.store.commit(writes)
         except (NotRead, StoreError) as error:
             if isinstance(error, StoreError) or isinstance(error.__cause__, StoreError):
-                state.attribute_errors[resource] += 1
+                state.failed_attribute_writes[resource] += 1
             return str(error)
         if result.succeeded:
             state.cache.apply_own(key, value, result.revision)
             return ""
         for name, item in result.found.items():
             state.cache.put(name, item, result.revision)
-    state.attribute_errors[resource] += 1
+    state.failed_attribute_writes[resource] += 1
     return "other writers keep changing the same attributes"
 
 

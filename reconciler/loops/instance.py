@@ -41,6 +41,8 @@ from specs.resource import Resource
 ELECTION_MONITOR_S = 1.0
 """The monitor interval while there is no primary, because some agents elect one in the monitor."""
 TICK_S = 0.25
+MAX_REPEATS = 3
+"""How often a promotion is repeated on a primary before an error counts as a failure."""
 
 
 class Instance:
@@ -67,7 +69,7 @@ class Instance:
         self._divergence = Divergence(state, self.group, self.name)
         self.election = ElectionFacts(state, self.group, self.name)
         self.first = FirstPrimary(state, self.group, self.name)
-        self._may_be_promoting = False
+        self._may_be_promoting, self._repeats = False, 0
         self._news = asyncio.Event()
         self._checked_at = self._joined_at = self._probed_at = float("-inf")
 
@@ -190,11 +192,11 @@ class Instance:
                 self.notice = None
 
     async def _notify(self, notice: Notice) -> bool:
-        """Run a notification. Return False if the resource agent could not reach its attributes."""
+        """Run a notification. Return False if the resource agent got cached attributes."""
         async with self._told(notice):
             if self.role is InstanceRole.STOPPED:
                 return True
-            errors = self._state.attribute_errors[self.name]
+            failed_reads = self._state.failed_attribute_reads[self.name]
             try:
                 await self.driver.run_action("notify", self._always())
             except ResourceError as error:  # as under Pacemaker, that changes nothing
@@ -207,7 +209,7 @@ class Instance:
             if notice.stage is Stage.POST and notice.operation in ("start", "promote"):
                 self._checked_at = float("-inf")  # the monitor sets the new scores
                 self._joined_at = self._state.clock.now()
-            return self._state.attribute_errors[self.name] == errors
+            return self._state.failed_attribute_reads[self.name] == failed_reads
 
     @property
     def is_promotion_unfinished(self) -> bool:
@@ -218,7 +220,8 @@ class Instance:
     async def promote(self, permit: Permit, *, is_forced: bool = False) -> None:
         """Promote the instance, with `turn` held. Raises `ResourceError` or `PermitExpired`."""
         me, began = self._state.me, self._state.clock.now()
-        is_elected = self.is_promotion_unfinished
+        is_repeat = self.is_promotion_unfinished
+        self._repeats = self._repeats + 1 if self.role is InstanceRole.PRIMARY else 0
         async with self.step("promote", Intent(promote=(me,)), permit) as notice:
             roles = notice.roles if notice else {}
             rivals = [name for name, role in roles.items() if role is InstanceRole.PRIMARY]
@@ -230,25 +233,23 @@ class Instance:
             if why := why_not_first(snapshot, self.group, me, is_forced=is_forced):
                 raise PermitExpired(why)  # a primary was found during the notifications
             why = why_promotion_is_unsafe(snapshot, self.group, roles)
-            if why and notice and not is_elected:
+            if why and notice and not is_repeat:  # a primary has already won its election
                 raise ResourceError(why, retry=False)
-            errors = self._state.attribute_errors[self.name]
-            try:
-                await self.driver.run_action("promote", permit, self._list_processes)
-            except BaseException:  # also a cancellation: the promotion may still complete
-                self._may_be_promoting = True
-                self.restart("its promotion did not succeed", failed=not is_single)
-                raise
+            failed_writes = self._state.failed_attribute_writes[self.name]
+            await self._run_promote(permit, is_repeat=is_repeat)
             if is_single:
                 self.set_role(InstanceRole.PRIMARY)
             else:  # `galera` also reports a success when it finds no cluster to join
                 self.set_role(await self._definite_role(permit))
-            if is_single and notice and self._state.attribute_errors[self.name] != errors:
+            has_stored = self._state.failed_attribute_writes[self.name] == failed_writes
+            if is_single and notice and not has_stored:
                 # The Redis agent ignores that it could not record the new primary.
-                raise PermitExpired("the resource agent could not store its attributes")
+                why = "the resource agent could not store its attributes"
+                raise PermitExpired(why) if self._repeats < MAX_REPEATS else ResourceError(why)
         self._checked_at = float("-inf")
         if self.is_promotion_unfinished:
             raise PermitExpired("the replicas have not been notified of the promotion")
+        self._may_be_promoting, self._repeats = False, 0
         if not is_single and self.role is not InstanceRole.PRIMARY:
             return
         if (snapshot := self._state.snapshot()) is not None:
@@ -258,6 +259,18 @@ class Instance:
         self._state.events.emit(
             "instance_promoted", group=self.group, resource=self.name, duration_ms=took
         )
+
+    async def _run_promote(self, permit: Permit, *, is_repeat: bool) -> None:
+        try:
+            await self.driver.run_action("promote", permit, self._list_processes)
+        except BaseException as error:  # also a cancellation: the promotion may still complete
+            self._may_be_promoting = True
+            if not is_repeat or self._repeats >= MAX_REPEATS:
+                failed = self.resource.spec.runs == ALL_PRIMARY
+                self.restart("its promotion did not succeed", failed=failed)
+            elif isinstance(error, ResourceError):  # the primary may be serving clients
+                raise PermitExpired(str(error)) from error
+            raise
 
     async def announce(self, permit: Permit) -> None:
         """Send the notifications of a promotion for a primary that ran before the cluster did.

@@ -48,7 +48,7 @@ class RoleChanges:
     """This server's part in the changes of one group.
 
     `role` returns the role of its instance, and `notify` runs a notification on it. That returns
-    False if the resource agent could not reach its attributes.
+    False if the resource agent could not read its attributes from the store.
     """
 
     def __init__(
@@ -68,6 +68,8 @@ class RoleChanges:
         """Run the block between the notifications. A failed block is followed by none."""
         if not step.notify_s:
             yield None
+            if step.operation == "promote" and (known := self._known()).promoting:
+                await self._write(known, promoting="")  # from before `notify` was turned off
             return
         self._is_acting = True
         try:
@@ -264,12 +266,26 @@ class RoleChanges:
                 return True
             if known.stage is Stage.ROLL_CALL or known.number == self._notified:
                 return await self._write(known, answers={**known.answers, state.me: self._role()})
-            if known.number == self._to_repeat and not session_proven(snapshot):
+            if not await self._be_notified(known):
                 return False
-            has_attributes = await self._notify(notice_of(known, known.stage))
-            if not has_attributes and (known.stage, known.operation) == (Stage.POST, "promote"):
-                self._to_repeat = known.number  # a Redis replica reads its new primary from them
-                return False
-            self._notified = known.number
         is_left = bool(known.actor) and not self._is_acting  # by a failed step or an earlier agent
         return not is_left or await self._write(known, actor="", finished=())
+
+    async def _be_notified(self, change: RoleChange) -> bool:
+        """Run another server's notification. Return False if it is still due.
+
+        A Redis replica reads its new primary from an attribute in `post-promote`. If it got only
+        the cached value, that notification is repeated once, when the store answers again.
+        """
+        state, is_repeat = self._state, change.number == self._to_repeat
+        if is_repeat:
+            try:
+                await state.store.get(state.keys.change(self._group))
+            except StoreError:
+                return False
+        has_read = await self._notify(notice_of(change, change.stage))
+        if has_read or is_repeat or (change.stage, change.operation) != (Stage.POST, "promote"):
+            self._notified = change.number
+            return True
+        self._to_repeat = change.number
+        return False

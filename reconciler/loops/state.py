@@ -140,7 +140,8 @@ class AgentState:
         self.links: LinkReport | None = None
         self.strays: StrayReport | None = None
         self.possible_rivals: set[str] = set()  # see `loops.divergence`
-        self.attribute_errors: Counter[str] = Counter()  # failed store calls, by resource
+        self.failed_attribute_reads: Counter[str] = Counter()  # by resource
+        self.failed_attribute_writes: Counter[str] = Counter()
         self.failovers: dict[str, FailoverReport] = {}
         self.local_fences: dict[str, LocalFence] = {}
         self.announced_proof: Reason | None = None  # of the last fence attempt; see `announce`

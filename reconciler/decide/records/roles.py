@@ -52,7 +52,8 @@ class RoleChange(Record):
     roll call at the start of the change. `finished` lists the operations of `intent` that are done.
     `late` maps each server that did not answer in time to the epoch of its instance. `primary` is
     the server that the instances still take for the primary, because no demotion was announced.
-    `promoting` is the server whose promotion has begun, until its last notification is done.
+    `promoting` is the server that last began to promote a replica, until a promotion is complete
+    with its notifications. It stays set after a failed promotion.
     """
 
     group: str

@@ -57,8 +57,13 @@ def hold_a_promotion(lab: LabUnderTest) -> str:
     return target
 
 
+def process_of(lab: LabUnderTest, server: str) -> str:
+    return next(line for line in redis(lab, server, "info", "server") if "run_id:" in line)
+
+
 def test_the_store_stalls_during_a_promotion(lab: LabUnderTest) -> None:
     target = hold_a_promotion(lab)
+    process = process_of(lab, target)
     for server in SERVERS:
         lab.lab("pause", f"{server}/etcd")
     lab.output(target, "rm", HOLD)
@@ -66,12 +71,15 @@ def test_the_store_stalls_during_a_promotion(lab: LabUnderTest) -> None:
     for server in SERVERS:
         lab.lab("resume", f"{server}/etcd")
 
-    eventually(lambda: all_follow(lab, target), "the replicas follow the new primary", 60)
+    eventually(lambda: all_follow(lab, target), "the replicas follow the new primary", WAIT_S)
+    assert process_of(lab, target) == process
 
 
 def test_the_agent_crashes_during_a_promotion(lab: LabUnderTest) -> None:
     target = hold_a_promotion(lab)
+    process = process_of(lab, target)
     lab.lab("kill", f"{target}/agent")
     lab.output(target, "rm", HOLD)
 
-    eventually(lambda: all_follow(lab, target), "the replicas follow the new primary", 60)
+    eventually(lambda: all_follow(lab, target), "the replicas follow the new primary", WAIT_S)
+    assert process_of(lab, target) == process
