@@ -41,8 +41,8 @@ from specs.resource import Resource
 ELECTION_MONITOR_S = 1.0
 """The monitor interval while there is no primary, because some agents elect one in the monitor."""
 TICK_S = 0.25
-MAX_REPEATS = 3
-"""How often a promotion is repeated on a primary before an error counts as a failure."""
+MAX_UNSTORED = 3
+"""How many promotions in a row are repeated because their attributes could not be stored."""
 
 
 class Instance:
@@ -69,7 +69,7 @@ class Instance:
         self._divergence = Divergence(state, self.group, self.name)
         self.election = ElectionFacts(state, self.group, self.name)
         self.first = FirstPrimary(state, self.group, self.name)
-        self._may_be_promoting, self._repeats = False, 0
+        self._may_be_promoting, self._unstored = False, 0
         self._news = asyncio.Event()
         self._checked_at = self._joined_at = self._probed_at = float("-inf")
 
@@ -221,7 +221,6 @@ class Instance:
         """Promote the instance, with `turn` held. Raises `ResourceError` or `PermitExpired`."""
         me, began = self._state.me, self._state.clock.now()
         is_repeat = self.is_promotion_unfinished
-        self._repeats = self._repeats + 1 if self.role is InstanceRole.PRIMARY else 0
         async with self.step("promote", Intent(promote=(me,)), permit) as notice:
             roles = notice.roles if notice else {}
             rivals = [name for name, role in roles.items() if role is InstanceRole.PRIMARY]
@@ -236,20 +235,21 @@ class Instance:
             if why and notice and not is_repeat:  # a primary has already won its election
                 raise ResourceError(why, retry=False)
             failed_writes = self._state.failed_attribute_writes[self.name]
-            await self._run_promote(permit, is_repeat=is_repeat)
+            try:
+                await self.driver.run_action("promote", permit, self._list_processes)
+            except BaseException:  # also a cancellation: the promotion may still complete
+                self._may_be_promoting = True
+                self.restart("its promotion did not succeed", failed=not is_single)
+                raise
             if is_single:
                 self.set_role(InstanceRole.PRIMARY)
             else:  # `galera` also reports a success when it finds no cluster to join
                 self.set_role(await self._definite_role(permit))
-            has_stored = self._state.failed_attribute_writes[self.name] == failed_writes
-            if is_single and notice and not has_stored:
-                # The Redis agent ignores that it could not record the new primary.
-                why = "the resource agent could not store its attributes"
-                raise PermitExpired(why) if self._repeats < MAX_REPEATS else ResourceError(why)
+            if is_single and notice:
+                self._require_stored(failed_writes)
         self._checked_at = float("-inf")
         if self.is_promotion_unfinished:
             raise PermitExpired("the replicas have not been notified of the promotion")
-        self._may_be_promoting, self._repeats = False, 0
         if not is_single and self.role is not InstanceRole.PRIMARY:
             return
         if (snapshot := self._state.snapshot()) is not None:
@@ -260,17 +260,17 @@ class Instance:
             "instance_promoted", group=self.group, resource=self.name, duration_ms=took
         )
 
-    async def _run_promote(self, permit: Permit, *, is_repeat: bool) -> None:
-        try:
-            await self.driver.run_action("promote", permit, self._list_processes)
-        except BaseException as error:  # also a cancellation: the promotion may still complete
-            self._may_be_promoting = True
-            if not is_repeat or self._repeats >= MAX_REPEATS:
-                failed = self.resource.spec.runs == ALL_PRIMARY
-                self.restart("its promotion did not succeed", failed=failed)
-            elif isinstance(error, ResourceError):  # the primary may be serving clients
-                raise PermitExpired(str(error)) from error
-            raise
+    def _require_stored(self, failed_writes: int) -> None:
+        """Raise if a write has failed since that count. The Redis agent would ignore it."""
+        if self._state.failed_attribute_writes[self.name] == failed_writes:
+            self._unstored = 0
+            return
+        why = "the resource agent could not store its attributes"
+        if self._unstored < MAX_UNSTORED:
+            self._unstored += 1
+            raise PermitExpired(why)
+        self._unstored = 0
+        raise ResourceError(why, retry=False)
 
     async def announce(self, permit: Permit) -> None:
         """Send the notifications of a promotion for a primary that ran before the cluster did.
@@ -361,9 +361,9 @@ class Instance:
             return
         if role is InstanceRole.STOPPED and not self.was_primary and not is_unsure:
             return
-        if self.may_demote(role) and await self.demote(intent):
-            return
-        await self._stop_as_primary()
+        is_demoted = self.may_demote(role) and await self.demote(intent)
+        if not is_demoted or self._may_be_promoting:
+            await self._stop_as_primary()
 
     async def _stop_as_primary(self) -> None:
         self.restart("it was stopped to end its primary role", failed=False)

@@ -331,9 +331,6 @@ class RoleDriver(_NoMigration):
                 raise ResourceError(
                     f"the instance cannot be put under the dead-man: {error}"
                 ) from error
-            is_unfinished = instance.is_promotion_unfinished
-            if is_unfinished and await instance.check() is not InstanceRole.PRIMARY:
-                return "an earlier action to end"
             if self._is_unsure and await instance.check() is InstanceRole.UNKNOWN:
                 return "an earlier action to end"
             # After a switchover by hand, the replicas still need the notifications of a promotion.

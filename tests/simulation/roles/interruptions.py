@@ -12,7 +12,7 @@ from tests.simulation.roles.steps import (
     until_action,
 )
 from tests.support.simulator.cluster import SimCluster
-from tests.support.simulator.play import until
+from tests.support.simulator.play import never, until
 from tests.support.simulator.scenarios import expect
 
 
@@ -71,18 +71,21 @@ async def record_is_taken_before_the_last_notification(cluster: SimCluster) -> N
     await _replicas_follow(cluster)
 
 
-async def repeat_fails_once(cluster: SimCluster) -> None:
+async def repeat_completes_late(cluster: SimCluster) -> None:
     await _crash_the_agent_of_the_new_primary(cluster)
-    cluster.world.database.hangs.add(("n2", "promote"))
-    await until(cluster, lambda: actions(cluster).count("promote n2") == 2, "the repeat")
-    cluster.world.database.hangs.clear()
-    await _replicas_follow(cluster, promotions=3)
+    cluster.world.database.late_s["n2"] = 20.0
+    await reach(cluster, "PRR", "n1", within_s=60.0)
+    done = actions(cluster)
+    expect(done.index("stop n2") < done.index("promote n1"), f"n2 is stopped first: {done}")
+    await never(cluster, lambda: roles(cluster) != "PRR", "a late promotion", 30.0)
 
 
-async def repeat_always_fails(cluster: SimCluster) -> None:
-    await _crash_the_agent_of_the_new_primary(cluster)
-    cluster.world.database.hangs.add(("n2", "promote"))
-    await reach(cluster, "PRR", "n1", within_s=120.0)
+async def new_primary_can_never_be_recorded(cluster: SimCluster) -> None:
+    await _move_until(cluster, "n2", "promote")
+    for count in range(1, 5):
+        await until(cluster, lambda n=count: actions(cluster).count("promote n2") == n, "a try")
+        cluster.world.store_stall_until = cluster.loop.now + 3.0
+    await reach(cluster, "PRR", "n1", within_s=60.0)
     expect(failed_on(cluster) == ["n2"], f"it has failed on n2: {failed_on(cluster)}")
 
 
@@ -110,8 +113,8 @@ STORIES = (
     (permit_expires_before_the_last_notification, ROLES),
     (agent_dies_before_the_last_notification, ROLES),
     (record_is_taken_before_the_last_notification, ROLES),
-    (repeat_fails_once, ROLES),
-    (repeat_always_fails, ROLES),
+    (repeat_completes_late, ROLES),
+    (new_primary_can_never_be_recorded, ROLES),
     (notifications_are_turned_off_after_a_failed_promotion, ROLES),
     (replica_cannot_read_the_new_primary, ROLES),
 )
