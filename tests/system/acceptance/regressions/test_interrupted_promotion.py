@@ -8,12 +8,7 @@ import pytest
 
 from reconciler.crm_tools import client
 from tests.support.lab.lab_under_test import LabUnderTest, clusterctl, eventually, needs_lab
-from tests.system.acceptance.regressions.test_two_primaries import (
-    SERVERS,
-    WAIT_S,
-    needs_redis,
-    redis,
-)
+from tests.system.acceptance.regressions.redis_lab import SERVERS, WAIT_S, needs_redis, redis
 from tests.system.acceptance.rows.row import write_file
 from tests.system.acceptance.rows.stores import REDIS
 

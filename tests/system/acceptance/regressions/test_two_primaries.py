@@ -1,7 +1,6 @@
 """A newly installed Redis is an empty primary. It must never replace the data of the real one."""
 
 import re
-import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -14,14 +13,17 @@ from tests.support.lab.lab_under_test import (
     in_process,
     needs_lab,
 )
+from tests.system.acceptance.regressions.redis_lab import (
+    SERVERS,
+    SOCKET,
+    WAIT_S,
+    needs_redis,
+    redis,
+)
 from tests.system.acceptance.rows.stores import REDIS
 
-needs_redis = pytest.mark.skipif(not shutil.which("redis-server"), reason="needs redis-server")
 pytestmark = [pytest.mark.timeout(900), *needs_lab, needs_redis, pytest.mark.long]
 
-WAIT_S = 180.0
-SERVERS = ("n1", "n2", "n3")
-SOCKET = "/run/redis/redis.sock"
 START_PRIMARY = f"""
 install -d -o redis /run/redis
 runuser -u redis -- /usr/bin/redis-server /etc/redis/redis.conf --unixsocket {SOCKET}
@@ -37,10 +39,6 @@ def lab(tmp_path: Path) -> Iterator[LabUnderTest]:
         for server in SERVERS:
             made.output(server, "sh", "-ec", REDIS.install)
         yield made
-
-
-def redis(lab: LabUnderTest, server: str, *command: str) -> list[str]:
-    return lab.run(server, "redis-cli", "-s", SOCKET, *command)[1].split()
 
 
 def why() -> str:
