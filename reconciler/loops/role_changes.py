@@ -282,7 +282,7 @@ class RoleChanges:
             try:
                 await state.store.get(state.keys.change(self._group))
             except StoreError:
-                return False
+                return False  # the one repeat must not get the cached value again
         has_read = await self._notify(notice_of(change, change.stage))
         if has_read or is_repeat or (change.stage, change.operation) != (Stage.POST, "promote"):
             self._notified = change.number
