@@ -265,17 +265,29 @@ class RoleDriver(_NoMigration):
         snapshot = self._state.snapshot()
         return snapshot is not None and snapshot.me in found_on(snapshot, self._group)
 
-    def _is_forced(self, snapshot: Snapshot) -> bool:
-        """Return whether an admin chose this server. That holds for its first promotion only."""
+    def _has_consent(self, snapshot: Snapshot) -> bool:
         stored = snapshot.ownerships.get(self._group)
-        return stored is not None and bool(stored.record.is_forced) and not self._was_promoted
+        return stored is not None and bool(stored.record.is_forced)
+
+    def _is_forced(self, snapshot: Snapshot) -> bool:
+        """Return whether an admin chose this server. That holds for its first promotion only.
+
+        A restarted agent cannot tell whether that has happened, so it applies the consent only to
+        a running primary.
+        """
+        is_primary = (one := self._instance()) is not None and one.role is InstanceRole.PRIMARY
+        return self._has_consent(snapshot) and (is_primary or not self._was_promoted)
 
     def _awaits_checks(self) -> bool:
         if (snapshot := self._state.snapshot()) is None:
             return False
-        group, me, is_forced = self._group, snapshot.me, self._is_forced(snapshot)
-        unseen = doubted(snapshot, group, me, is_forced=is_forced)
-        return bool(unseen or why_not_first(snapshot, group, me, is_forced=is_forced))
+        return _needs_checks(snapshot, self._group, is_forced=self._is_forced(snapshot))
+
+    def _needs_new_consent(self) -> bool:
+        """Return whether the admin's consent would end the wait, but may have been used up."""
+        if (snapshot := self._state.snapshot()) is None or not self._has_consent(snapshot):
+            return False
+        return not _needs_checks(snapshot, self._group, is_forced=True)
 
     async def prepare(self) -> None:
         """Do nothing, because the instance already runs."""
@@ -296,6 +308,8 @@ class RoleDriver(_NoMigration):
                 return
             elif self._awaits_checks():  # a timeout would blame this server for another one
                 until = state.clock.now() + ELIGIBLE_WITHIN_S
+                if self._needs_new_consent():
+                    why = "an admin to stop the group and repeat the interrupted forced start"
             if state.clock.now() >= until:
                 raise ResourceError(f"timed out while waiting for {why}", retry=False)
             report(f"the promotion waits for {why}")
@@ -333,6 +347,8 @@ class RoleDriver(_NoMigration):
                 ) from error
             if self._is_unsure and await instance.check() is InstanceRole.UNKNOWN:
                 return "an earlier action to end"
+            if is_primary and instance.role is not InstanceRole.PRIMARY:
+                return "the instance to start"  # a replica has not passed the checks above
             # After a switchover by hand, the replicas still need the notifications of a promotion.
             # Only a promotion corrects the Redis agent's record of the primary that it probed last.
             had_rival = self._is_marked() or why_admin_chooses(snapshot, self._group)
@@ -367,6 +383,11 @@ class RoleDriver(_NoMigration):
 
     async def close(self) -> None:
         """Do nothing, because the instance has the background tasks."""
+
+
+def _needs_checks(snapshot: Snapshot, group: str, *, is_forced: bool) -> bool:
+    unseen = doubted(snapshot, group, snapshot.me, is_forced=is_forced)
+    return bool(unseen or why_not_first(snapshot, group, snapshot.me, is_forced=is_forced))
 
 
 def _awaited(snapshot: Snapshot, group: str, *, is_forced: bool) -> str:

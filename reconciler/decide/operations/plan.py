@@ -14,6 +14,7 @@ from reconciler.decide.operations.fence_requests import confirm_step, fence_step
 from reconciler.decide.operations.group_order import others_before, wait_step
 from reconciler.decide.operations.instance_restart import restart_step
 from reconciler.decide.operations.mirror_requests import mirror_step
+from reconciler.decide.operations.overtaking import why_overtaken
 from reconciler.decide.operations.paused import refusal_by_pause
 from reconciler.decide.operations.prepared_moves import waits_for_target
 from reconciler.decide.operations.recovery_lock import GROUP_KINDS, recovery_before
@@ -332,10 +333,13 @@ def _group_progress(
         return None
     if record.owner is None:
         return finish(snapshot, keys, stored, False, record.cause)
+    status = snapshot.group_status.get((record.owner, name))
+    is_online = status is not None and status.epoch == record.epoch and status.phase is Phase.ONLINE
+    if (record.releasing or not is_online) and (why := why_overtaken(snapshot, operation, name)):
+        return finish(snapshot, keys, stored, False, why)
     if record.releasing:
         return None
-    status = snapshot.group_status.get((record.owner, name))
-    if status is not None and status.epoch == record.epoch and status.phase is Phase.ONLINE:
+    if is_online:
         if operation.to in (None, record.owner):
             return finish(snapshot, keys, stored, True, f"group {name} is online on {record.owner}")
         text = f"group {name} is online on {record.owner}, because {operation.to} could not take it"

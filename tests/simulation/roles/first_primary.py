@@ -17,6 +17,7 @@ from tests.simulation.roles.steps import (
     roles,
     runs_already,
     stays,
+    stop_overtakes,
     succeed,
     until_action,
     until_told,
@@ -127,6 +128,20 @@ async def primary_is_found_during_the_notifications(cluster: SimCluster) -> None
     await until_action(cluster, "n3", "pre-promote")
     _mark_as_found(cluster, "n3")
     await reach(cluster, "RRP", "n3", within_s=330.0)
+    expect("promote" not in actions(cluster, "n1"), "n1 is never promoted")
+
+
+async def two_primaries_are_found_during_a_start(cluster: SimCluster) -> None:
+    cluster.world.database.action_s["notify"] = 1.0
+    cluster.operate(OperationKind.STOP, "group/a")
+    power_on(cluster)
+    await asyncio.sleep(30.0)
+    start = cluster.operate(OperationKind.START, "group/a")
+    await until_action(cluster, "n3", "pre-promote")
+    _mark_as_found(cluster, "n2")
+    _mark_as_found(cluster, "n3")
+    await until_told(cluster, "stop the group, and choose its primary")
+    await stop_overtakes(cluster, start)
     expect("promote" not in actions(cluster, "n1"), "n1 is never promoted")
 
 
@@ -395,5 +410,6 @@ STORIES = (
     (admin_gives_up_the_found_primary, ROLES),
     (crashed_primary_has_the_newest_data, ROLES),
     (primary_is_found_during_the_notifications, ROLES),
+    (two_primaries_are_found_during_a_start, ROLES),
     (primary_is_found_while_the_coordinator_hangs, ROLES),
 )

@@ -1,19 +1,28 @@
 """A promotion is interrupted. Like Redis, a replica follows only after it has been notified."""
 
-from reconciler.decide.records import OperationKind
+import asyncio
+
+from reconciler.decide.records import OperationKind, OperationPhase
 from reconciler.decide.records.roles import RoleChange
+from tests.simulation.roles.elections import confirm_fence
 from tests.simulation.roles.steps import (
     ROLES,
     actions,
     begin,
     failed_on,
+    has_failed,
     reach,
     roles,
+    set_score,
+    stop_overtakes,
+    succeed,
     until_action,
+    until_told,
 )
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.play import never, until
-from tests.support.simulator.scenarios import expect
+from tests.support.simulator.restoring import FIRST, back_up, restore, say_restored
+from tests.support.simulator.scenarios import expect, operation
 
 
 async def _move_until(cluster: SimCluster, server: str, action: str) -> None:
@@ -108,6 +117,107 @@ async def replica_cannot_read_the_new_primary(cluster: SimCluster) -> None:
     expect(told.count("post-promote") == 2, f"n3 is notified again: {told}")
 
 
+async def _restore_during_a_promotion(cluster: SimCluster) -> None:
+    """The backup also contains the unfinished promotion."""
+    cluster.world.state.store_id = FIRST
+    await _move_until(cluster, "n2", "promote")
+    await until(cluster, lambda: "P" in roles(cluster), "n2 is a primary")
+    expect(_change(cluster).promoting == "n2", "the promotion is unfinished")
+    restore(cluster, back_up(cluster), 50)
+    await asyncio.sleep(10.0)
+    say_restored(cluster)
+    await until_told(cluster, "which server was the last primary", within_s=330.0)
+    await reach(cluster, "RRR", None)
+    await asyncio.sleep(20.0)
+    cluster.world.database.actions.clear()
+
+
+async def _replicas_follow_the_chosen(cluster: SimCluster, chosen: str) -> None:
+    wanted = "".join("P" if name == chosen else "R" for name in cluster.names)
+    await reach(cluster, wanted, chosen, within_s=60.0)
+    follows = cluster.world.database.follows
+    replicas = [name for name in cluster.names if name != chosen]
+    expect(all(follows.get(name) == chosen for name in replicas), f"all follow it: {follows}")
+    expect(not _change(cluster).promoting, "the promotion is recorded as complete")
+
+
+async def same_server_is_chosen_after_a_restore(cluster: SimCluster) -> None:
+    await _restore_during_a_promotion(cluster)
+    cluster.operate(OperationKind.START, "group/a", "n2", accepts_data_loss=True)
+    await _replicas_follow_the_chosen(cluster, "n2")
+
+
+async def another_server_is_chosen_after_a_restore(cluster: SimCluster) -> None:
+    await _restore_during_a_promotion(cluster)
+    cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
+    await _replicas_follow_the_chosen(cluster, "n3")
+
+
+async def agent_dies_during_a_forced_promotion(cluster: SimCluster) -> None:
+    await _restore_during_a_promotion(cluster)
+    cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
+    await until(cluster, lambda: "P" in roles(cluster), "n3 is a primary")
+    cluster.crash_agent("n3")
+    await _replicas_follow_the_chosen(cluster, "n3")
+
+
+async def _begin_a_forced_start(cluster: SimCluster) -> str:
+    await _restore_during_a_promotion(cluster)
+    start = cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
+    await until_action(cluster, "n3", "pre-promote")
+    return start
+
+
+async def agent_dies_before_a_forced_promotion(cluster: SimCluster) -> None:
+    """The next agent cannot know that the admin's consent is unused."""
+    start = await _begin_a_forced_start(cluster)
+    cluster.crash_agent("n3")
+    await until_told(cluster, "stop the group and repeat the interrupted forced start")
+    await never(cluster, lambda: roles(cluster) != "RRR", "a change of roles", 70.0)
+    await stop_overtakes(cluster, start)
+    cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
+    await _replicas_follow_the_chosen(cluster, "n3")
+
+
+async def chosen_server_dies_before_its_promotion(cluster: SimCluster) -> None:
+    start = await _begin_a_forced_start(cluster)
+    cluster.world.hosts["n3"].bmc = "dead"
+    cluster.set_power("n3", False)
+    await confirm_fence(cluster, "n3")
+    await until_told(cluster, "no server can run the group now", within_s=90.0)
+    cluster.operate(OperationKind.START, "group/a", "n2", accepts_data_loss=True)
+    await reach(cluster, "RP-", "n2", within_s=60.0)
+    has_failed(cluster, start, "when its start was forced")
+
+
+async def no_replica_is_eligible_during_a_move(cluster: SimCluster) -> None:
+    await begin(cluster)
+    await asyncio.sleep(3.0)
+    cluster.world.database.action_s["demote"] = 2.0
+    move = cluster.operate(OperationKind.MOVE, "group/a", "n2")
+    await until_action(cluster, "n1", "demote")
+    for server in cluster.names:
+        set_score(cluster, server, "-1")
+    await until_told(cluster, "no server can run the group now", within_s=90.0)
+    await stop_overtakes(cluster, move)
+
+
+async def stop_waits_for_a_healthy_move(cluster: SimCluster) -> None:
+    await begin(cluster)
+    move = cluster.operate(OperationKind.MOVE, "group/a", "n2")
+    await succeed(cluster, OperationKind.STOP)
+    ended = operation(cluster, move)
+    expect(ended.phase is OperationPhase.DONE, f"the move succeeds first: {ended.result}")
+
+
+async def store_stalls_during_a_forced_promotion(cluster: SimCluster) -> None:
+    await _restore_during_a_promotion(cluster)
+    cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
+    await until_action(cluster, "n3", "promote")
+    cluster.world.store_stall_until = cluster.loop.now + 3.0
+    await _replicas_follow_the_chosen(cluster, "n3")
+
+
 STORIES = (
     (new_primary_cannot_be_recorded, ROLES),
     (permit_expires_before_the_last_notification, ROLES),
@@ -117,4 +227,12 @@ STORIES = (
     (new_primary_can_never_be_recorded, ROLES),
     (notifications_are_turned_off_after_a_failed_promotion, ROLES),
     (replica_cannot_read_the_new_primary, ROLES),
+    (same_server_is_chosen_after_a_restore, ROLES),
+    (another_server_is_chosen_after_a_restore, ROLES),
+    (agent_dies_during_a_forced_promotion, ROLES),
+    (agent_dies_before_a_forced_promotion, ROLES),
+    (chosen_server_dies_before_its_promotion, ROLES),
+    (no_replica_is_eligible_during_a_move, ROLES),
+    (stop_waits_for_a_healthy_move, ROLES),
+    (store_stalls_during_a_forced_promotion, ROLES),
 )

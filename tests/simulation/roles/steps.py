@@ -12,7 +12,15 @@ from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.database import GROUP, NAME
 from tests.support.simulator.faults import change
 from tests.support.simulator.play import until
-from tests.support.simulator.scenarios import all_up, ask, expect, ownership, runs_on, verdict
+from tests.support.simulator.scenarios import (
+    all_up,
+    ask,
+    expect,
+    operation,
+    ownership,
+    runs_on,
+    verdict,
+)
 from tests.support.simulator.specs import database
 from tests.support.simulator.variants import Variant
 from tests.support.simulator.world import Running
@@ -62,6 +70,17 @@ async def succeed(
 ) -> None:
     ended = await ask(cluster, kind, target, to)
     expect(ended.phase is OperationPhase.DONE, f"{kind.value} succeeds: {ended.result}")
+
+
+def has_failed(cluster: SimCluster, number: str, text: str) -> None:
+    ended = operation(cluster, number)
+    is_so = ended.phase is OperationPhase.FAILED and text in ended.result
+    expect(is_so, f"the operation has failed with {text!r}: {ended.result}")
+
+
+async def stop_overtakes(cluster: SimCluster, stuck: str) -> None:
+    await succeed(cluster, OperationKind.STOP)
+    has_failed(cluster, stuck, "when its stop was requested")
 
 
 def kill(cluster: SimCluster, server: str) -> None:

@@ -33,6 +33,8 @@ QUICK = (
     first_primary.found_primary_misses_a_roll_call,
     interruptions.new_primary_cannot_be_recorded,
     interruptions.agent_dies_before_the_last_notification,
+    interruptions.agent_dies_during_a_forced_promotion,
+    interruptions.no_replica_is_eligible_during_a_move,
     restores.chosen_primary_fails_after_a_restore,
     by_hand.switch_to_a_rebooted_replica,
     by_hand.switch_to_a_server_whose_agent_hangs,
