@@ -8,7 +8,12 @@ from reconciler.decide.ownership.departures import heads_for, in_transit
 from reconciler.decide.records.roles import InstanceRole, Intent
 from reconciler.decide.roles.by_hand import marked, why_passed_over
 from reconciler.decide.roles.derived import RoleSpec
-from reconciler.decide.roles.first_primary import found_on, why_admin_chooses, why_not_first
+from reconciler.decide.roles.first_primary import (
+    awaits_checks,
+    found_on,
+    why_admin_chooses,
+    why_not_first,
+)
 from reconciler.decide.roles.instances import DIVERGED, primaries, why_unpromotable
 from reconciler.decide.roles.unchecked import doubted
 from reconciler.decide.snapshot import Snapshot
@@ -281,13 +286,15 @@ class RoleDriver(_NoMigration):
     def _awaits_checks(self) -> bool:
         if (snapshot := self._state.snapshot()) is None:
             return False
-        return _needs_checks(snapshot, self._group, is_forced=self._is_forced(snapshot))
+        return awaits_checks(
+            snapshot, self._group, snapshot.me, is_forced=self._is_forced(snapshot)
+        )
 
     def _needs_new_consent(self) -> bool:
         """Return whether the admin's consent would end the wait, but may have been used up."""
         if (snapshot := self._state.snapshot()) is None or not self._has_consent(snapshot):
             return False
-        return not _needs_checks(snapshot, self._group, is_forced=True)
+        return not awaits_checks(snapshot, self._group, snapshot.me, is_forced=True)
 
     async def prepare(self) -> None:
         """Do nothing, because the instance already runs."""
@@ -383,11 +390,6 @@ class RoleDriver(_NoMigration):
 
     async def close(self) -> None:
         """Do nothing, because the instance has the background tasks."""
-
-
-def _needs_checks(snapshot: Snapshot, group: str, *, is_forced: bool) -> bool:
-    unseen = doubted(snapshot, group, snapshot.me, is_forced=is_forced)
-    return bool(unseen or why_not_first(snapshot, group, snapshot.me, is_forced=is_forced))
 
 
 def _awaited(snapshot: Snapshot, group: str, *, is_forced: bool) -> str:

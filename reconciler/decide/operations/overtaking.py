@@ -1,37 +1,51 @@
-"""Ends a start or move that is stuck, once an admin has requested the way out.
+"""Finds the later operations that a stuck start or move must give way to.
 
 A group's operations run in order, and one that has begun cannot be cancelled. Without this, the
 command that the group's status advises would wait behind it forever.
 """
 
+from collections.abc import Iterator
+
+from reconciler.decide.operations.group_order import others_before
+from reconciler.decide.operations.paused import refusal_by_pause
+from reconciler.decide.operations.recovery_lock import recovery_before
 from reconciler.decide.operations.steps import open_operations
 from reconciler.decide.ownership.waits import runs
-from reconciler.decide.records import Operation, OperationKind, Phase
-from reconciler.decide.roles.first_primary import why_not_first
-from reconciler.decide.roles.instances import has_one_primary, holder
-from reconciler.decide.roles.unchecked import doubted
+from reconciler.decide.records import Operation, OperationKind, Ownership, Phase
+from reconciler.decide.records.roles import InstanceRole
+from reconciler.decide.roles.first_primary import awaits_checks
+from reconciler.decide.roles.instances import has_one_primary, holder, role_of
 from reconciler.decide.snapshot import Snapshot
 
 
-def why_overtaken(snapshot: Snapshot, operation: Operation, group: str) -> str | None:
-    """Explain why a start or move that has begun must give way to a later operation, or None."""
-    verdict = snapshot.verdicts.get(group)
+def overtakers(snapshot: Snapshot, operation: Operation, record: Ownership) -> Iterator[Operation]:
+    """Yield the later stops and forced starts that wait only for this operation, if it is stuck."""
+    verdict = snapshot.verdicts.get(record.group)
     is_blocked = verdict is not None and verdict.record.phase is Phase.BLOCKED
     for stored in open_operations(snapshot):
         later = stored.record
         if later.target != operation.target or later.id <= operation.id:
             continue
-        if later.kind is OperationKind.STOP and (is_blocked or _promotion_waits(snapshot, group)):
-            return f"group {group} was still waiting when its stop was requested"
-        if later.forced and is_blocked and not runs(snapshot, group):
-            return f"group {group} was still waiting when its start was forced"
-    return None
+        if later.kind is OperationKind.STOP:
+            is_way_out = is_blocked or _promotion_waits(snapshot, record)
+        else:
+            is_way_out = bool(later.forced) and is_blocked and not runs(snapshot, record.group)
+        if is_way_out and not _is_held_back(snapshot, later):
+            yield later
 
 
-def _promotion_waits(snapshot: Snapshot, group: str) -> bool:
-    """Return whether the owner may wait without a timeout. Only it knows if it has a consent."""
-    owner = holder(snapshot, group) if has_one_primary(snapshot, group) else None
-    if owner is None:
+def _is_held_back(snapshot: Snapshot, operation: Operation) -> bool:
+    obstacles = (refusal_by_pause, recovery_before, others_before)
+    return any(obstacle(snapshot, operation) for obstacle in obstacles)
+
+
+def _promotion_waits(snapshot: Snapshot, record: Ownership) -> bool:
+    """Return whether the owner waits for its promotion without a timeout."""
+    group = record.group
+    if not has_one_primary(snapshot, group) or (owner := holder(snapshot, group)) is None:
         return False
-    unseen = doubted(snapshot, group, owner, is_forced=False)
-    return bool(unseen or why_not_first(snapshot, group, owner, is_forced=False))
+    session = snapshot.sessions.get(owner)
+    is_same_agent = session is not None and session.record.incarnation == record.incarnation
+    is_primary = role_of(snapshot, group, owner) is InstanceRole.PRIMARY
+    is_forced = bool(record.is_forced) and (is_same_agent or is_primary)  # as in `RoleDriver`
+    return awaits_checks(snapshot, group, owner, is_forced=is_forced)

@@ -14,7 +14,7 @@ from reconciler.decide.operations.fence_requests import confirm_step, fence_step
 from reconciler.decide.operations.group_order import others_before, wait_step
 from reconciler.decide.operations.instance_restart import restart_step
 from reconciler.decide.operations.mirror_requests import mirror_step
-from reconciler.decide.operations.overtaking import why_overtaken
+from reconciler.decide.operations.overtaking import overtakers
 from reconciler.decide.operations.paused import refusal_by_pause
 from reconciler.decide.operations.prepared_moves import waits_for_target
 from reconciler.decide.operations.recovery_lock import GROUP_KINDS, recovery_before
@@ -228,7 +228,9 @@ def _refusal(
     if operation.kind is OperationKind.STOP:
         return None
     if (ended := _needless_result(snapshot, operation, name, record)) is not None:
-        return ended
+        # A retry that was queued behind a stuck operation must not report a success.
+        why = _why_overtaken(snapshot, operation, name, record) if record else None
+        return (False, why) if why else ended
     if (other := missing_partner(snapshot, name)) is not None:
         text = f"group {name} runs only while group {other} is online"
         return False, Advice(text, f"clusterctl start group/{other}")
@@ -333,13 +335,11 @@ def _group_progress(
         return None
     if record.owner is None:
         return finish(snapshot, keys, stored, False, record.cause)
-    status = snapshot.group_status.get((record.owner, name))
-    is_online = status is not None and status.epoch == record.epoch and status.phase is Phase.ONLINE
-    if (record.releasing or not is_online) and (why := why_overtaken(snapshot, operation, name)):
+    if why := _why_overtaken(snapshot, operation, name, record):
         return finish(snapshot, keys, stored, False, why)
     if record.releasing:
         return None
-    if is_online:
+    if _is_online(snapshot, record):
         if operation.to in (None, record.owner):
             return finish(snapshot, keys, stored, True, f"group {name} is online on {record.owner}")
         text = f"group {name} is online on {record.owner}, because {operation.to} could not take it"
@@ -353,6 +353,25 @@ def _group_progress(
             f"{operation.to} could not take group {name}, and it failed on {record.owner}: {cause}"
         )
         return finish(snapshot, keys, stored, False, Advice(text, f"clusterctl why group/{name}"))
+    return None
+
+
+def _is_online(snapshot: Snapshot, record: Ownership) -> bool:
+    status = snapshot.group_status.get((record.owner or "", record.group))
+    return status is not None and status.epoch == record.epoch and status.phase is Phase.ONLINE
+
+
+def _why_overtaken(
+    snapshot: Snapshot, operation: Operation, name: str, record: Ownership
+) -> str | None:
+    """Explain why a start or move must give way to a later operation; None if it need not."""
+    if _is_online(snapshot, record) and not record.releasing:
+        return None
+    for later in overtakers(snapshot, operation, record):
+        if later.kind is OperationKind.STOP:
+            return f"group {name} was still waiting when its stop was requested"
+        if _refusal(snapshot, later, name, record) is None:
+            return f"group {name} was still waiting when its start was forced"
     return None
 
 

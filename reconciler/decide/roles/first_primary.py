@@ -10,6 +10,7 @@ from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles import instances
 from reconciler.decide.roles.by_hand import may_be_primary
 from reconciler.decide.roles.election import forced_start
+from reconciler.decide.roles.unchecked import doubted
 from reconciler.decide.servers.drain import cordon_of
 from reconciler.decide.servers.first_start import FROM_BACKUP, has_run
 from reconciler.decide.servers.membership import Standing, standing
@@ -178,6 +179,12 @@ def why_not_first(snapshot: Snapshot, group: str, server: str, *, is_forced: boo
     if silent := next(awaited, None):
         return f"{silent} has not checked whether it runs a primary"
     return _RESTORED if not is_forced and _may_predate_restore(snapshot, group) else None
+
+
+def awaits_checks(snapshot: Snapshot, group: str, server: str, *, is_forced: bool) -> bool:
+    """Return whether a promotion on this server depends on another server, or on an admin."""
+    unseen = doubted(snapshot, group, server, is_forced=is_forced)
+    return bool(unseen or why_not_first(snapshot, group, server, is_forced=is_forced))
 
 
 def advice_for_first(snapshot: Snapshot, group: str) -> tuple[str, str] | None:

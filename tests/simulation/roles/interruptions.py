@@ -22,7 +22,8 @@ from tests.simulation.roles.steps import (
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.play import never, until
 from tests.support.simulator.restoring import FIRST, back_up, restore, say_restored
-from tests.support.simulator.scenarios import expect, operation
+from tests.support.simulator.scenarios import all_up, expect, operation
+from tests.support.simulator.variants import PLAIN
 
 
 async def _move_until(cluster: SimCluster, server: str, action: str) -> None:
@@ -174,7 +175,9 @@ async def agent_dies_before_a_forced_promotion(cluster: SimCluster) -> None:
     cluster.crash_agent("n3")
     await until_told(cluster, "stop the group and repeat the interrupted forced start")
     await never(cluster, lambda: roles(cluster) != "RRR", "a change of roles", 70.0)
+    retry = cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
     await stop_overtakes(cluster, start)
+    has_failed(cluster, retry, "when its stop was requested")
     cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
     await _replicas_follow_the_chosen(cluster, "n3")
 
@@ -199,7 +202,32 @@ async def no_replica_is_eligible_during_a_move(cluster: SimCluster) -> None:
     for server in cluster.names:
         set_score(cluster, server, "-1")
     await until_told(cluster, "no server can run the group now", within_s=90.0)
+    cluster.operate(OperationKind.START, "group/a", "n3", accepts_data_loss=True)
+    await asyncio.sleep(5.0)
+    expect(operation(cluster, move).is_open, "a start that would be refused does not end the move")
     await stop_overtakes(cluster, move)
+
+
+async def stop_waits_for_a_healthy_forced_start(cluster: SimCluster) -> None:
+    start = await _begin_a_forced_start(cluster)
+    await succeed(cluster, OperationKind.STOP)
+    ended = operation(cluster, start)
+    expect(ended.phase is OperationPhase.DONE, f"the start succeeds first: {ended.result}")
+
+
+async def stop_ends_the_move_of_a_plain_group(cluster: SimCluster) -> None:
+    await all_up(cluster)
+    move = cluster.operate(OperationKind.MOVE, "group/a", "n3")
+    await until(cluster, lambda: cluster.owner("a") == "n3", "n3 gets the group")
+    cluster.world.hosts["n3"].bmc = "dead"
+    cluster.set_power("n3", False)
+    await until_told(cluster, "is not proven stopped", within_s=60.0)
+    stop = cluster.operate(OperationKind.STOP, "group/a")
+    await asyncio.sleep(30.0)
+    has_failed(cluster, move, "when its stop was requested")
+    expect(operation(cluster, stop).is_open, "the stop waits for a proof")
+    await confirm_fence(cluster, "n3")
+    await until(cluster, lambda: operation(cluster, stop).phase is OperationPhase.DONE, "the stop")
 
 
 async def stop_waits_for_a_healthy_move(cluster: SimCluster) -> None:
@@ -233,6 +261,8 @@ STORIES = (
     (agent_dies_before_a_forced_promotion, ROLES),
     (chosen_server_dies_before_its_promotion, ROLES),
     (no_replica_is_eligible_during_a_move, ROLES),
+    (stop_waits_for_a_healthy_forced_start, ROLES),
+    (stop_ends_the_move_of_a_plain_group, PLAIN),
     (stop_waits_for_a_healthy_move, ROLES),
     (store_stalls_during_a_forced_promotion, ROLES),
 )
