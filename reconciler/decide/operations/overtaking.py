@@ -6,7 +6,6 @@ command that the group's status advises would wait behind it forever.
 
 from collections.abc import Iterator
 
-from reconciler.decide.operations.group_order import others_before
 from reconciler.decide.operations.paused import refusal_by_pause
 from reconciler.decide.operations.recovery_lock import recovery_before
 from reconciler.decide.operations.steps import open_operations
@@ -19,7 +18,7 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def overtakers(snapshot: Snapshot, operation: Operation, record: Ownership) -> Iterator[Operation]:
-    """Yield the later stops and forced starts that wait only for this operation, if it is stuck."""
+    """Yield the later stops and forced starts that this operation holds up, if it is stuck."""
     verdict = snapshot.verdicts.get(record.group)
     is_blocked = verdict is not None and verdict.record.phase is Phase.BLOCKED
     for stored in open_operations(snapshot):
@@ -35,17 +34,19 @@ def overtakers(snapshot: Snapshot, operation: Operation, record: Ownership) -> I
 
 
 def _is_held_back(snapshot: Snapshot, operation: Operation) -> bool:
-    obstacles = (refusal_by_pause, recovery_before, others_before)
-    return any(obstacle(snapshot, operation) for obstacle in obstacles)
+    # A wait for other groups does not count: its timeout starts only at the head of the queue.
+    return bool(refusal_by_pause(snapshot, operation) or recovery_before(snapshot, operation))
 
 
 def _promotion_waits(snapshot: Snapshot, record: Ownership) -> bool:
     """Return whether the owner waits for its promotion without a timeout."""
     group = record.group
-    if not has_one_primary(snapshot, group) or (owner := holder(snapshot, group)) is None:
+    owner = holder(snapshot, group) if has_one_primary(snapshot, group) else None
+    if owner is None or record.releasing:
         return False
+    # A new session may mean a restarted agent, which applies a consent only to a running primary.
     session = snapshot.sessions.get(owner)
-    is_same_agent = session is not None and session.record.incarnation == record.incarnation
+    is_same_session = session is not None and session.record.incarnation == record.incarnation
     is_primary = role_of(snapshot, group, owner) is InstanceRole.PRIMARY
-    is_forced = bool(record.is_forced) and (is_same_agent or is_primary)  # as in `RoleDriver`
+    is_forced = bool(record.is_forced) and (is_same_session or is_primary)
     return awaits_checks(snapshot, group, owner, is_forced=is_forced)

@@ -9,6 +9,7 @@ from tests.simulation.roles.steps import (
     ROLES,
     actions,
     begin,
+    change_group,
     failed_on,
     has_failed,
     reach,
@@ -217,6 +218,8 @@ async def stop_waits_for_a_healthy_forced_start(cluster: SimCluster) -> None:
 
 async def stop_ends_the_move_of_a_plain_group(cluster: SimCluster) -> None:
     await all_up(cluster)
+    change_group(cluster, "a", stopAfter=[{"group": "b", "timeout": "10s", "then": "stop"}])
+    await asyncio.sleep(3.0)
     move = cluster.operate(OperationKind.MOVE, "group/a", "n3")
     await until(cluster, lambda: cluster.owner("a") == "n3", "n3 gets the group")
     cluster.world.hosts["n3"].bmc = "dead"
