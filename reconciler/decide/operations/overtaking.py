@@ -1,4 +1,4 @@
-"""Finds the later operations that a stuck start or move must give way to.
+"""Finds the later operations that a stuck or waiting operation must give way to.
 
 A group's operations run in order, and one that has begun cannot be cancelled. Without this, the
 command that the group's status advises would wait behind it forever.
@@ -10,7 +10,14 @@ from reconciler.decide.operations.paused import refusal_by_pause
 from reconciler.decide.operations.recovery_lock import recovery_before
 from reconciler.decide.operations.steps import open_operations
 from reconciler.decide.ownership.waits import runs
-from reconciler.decide.records import Operation, OperationKind, Ownership, Phase
+from reconciler.decide.records import (
+    Operation,
+    OperationKind,
+    OperationPhase,
+    Ownership,
+    Phase,
+    Requester,
+)
 from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles.first_primary import awaits_checks
 from reconciler.decide.roles.instances import has_one_primary, holder, role_of
@@ -30,6 +37,18 @@ def overtakers(snapshot: Snapshot, operation: Operation, record: Ownership) -> I
         else:
             is_way_out = bool(later.forced) and is_blocked and not runs(snapshot, record.group)
         if is_way_out and not _is_held_back(snapshot, later):
+            yield later
+
+
+def preempting_moves(snapshot: Snapshot, move: Operation) -> Iterator[Operation]:
+    """Yield the later moves with `preempt` of the same group, if this is a pending manual move."""
+    is_pending = move.kind is OperationKind.MOVE and move.phase is OperationPhase.PENDING
+    if not is_pending or move.requester is not Requester.PERSON or move.move_back:
+        return
+    for stored in open_operations(snapshot):
+        later = stored.record
+        is_move = later.kind is OperationKind.MOVE and later.target == move.target
+        if is_move and later.preempt and later.id > move.id and not _is_held_back(snapshot, later):
             yield later
 
 

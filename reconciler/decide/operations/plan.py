@@ -14,7 +14,7 @@ from reconciler.decide.operations.fence_requests import confirm_step, fence_step
 from reconciler.decide.operations.group_order import others_before, wait_step
 from reconciler.decide.operations.instance_restart import restart_step
 from reconciler.decide.operations.mirror_requests import mirror_step
-from reconciler.decide.operations.overtaking import overtakers
+from reconciler.decide.operations.overtaking import overtakers, preempting_moves
 from reconciler.decide.operations.paused import refusal_by_pause
 from reconciler.decide.operations.prepared_moves import waits_for_target
 from reconciler.decide.operations.recovery_lock import GROUP_KINDS, recovery_before
@@ -79,6 +79,8 @@ def operation_for(snapshot: Snapshot, group: str, ended: Set[str]) -> Operation 
         if recovery_before(snapshot, stored.record) or others_before(snapshot, stored.record):
             continue
         if stored.record.target == f"group/{group}" and stored.record.kind in GROUP_KINDS:
+            if _why_replaced(snapshot, stored.record, ended):
+                continue
             return None if stored.record.id in ended else stored.record
     return None
 
@@ -109,6 +111,8 @@ def plan_operations(
         step: Write | None
         if (paused := refusal_by_pause(snapshot, operation)) is not None:
             step = finish(snapshot, keys, stored, False, paused)
+        elif replaced := _why_replaced(snapshot, operation, cancelled):
+            step = finish(snapshot, keys, stored, False, replaced)
         elif recovery_before(snapshot, operation):
             step = waiting_for(keys, stored, recovery_before(snapshot, operation))
         elif operation.kind in GROUP_KINDS:
@@ -372,6 +376,25 @@ def _why_overtaken(
             return f"group {name} was still waiting when its stop was requested"
         if _refusal(snapshot, later, name, record) is None:
             return f"group {name} was still waiting when its start was forced"
+    return None
+
+
+def _why_replaced(snapshot: Snapshot, move: Operation, ended: Set[str]) -> str | None:
+    """Explain why a later move with `preempt` replaces this one; None if none does.
+
+    If both ran, the second would take the group back to the server that it has just left.
+    """
+    name = move.target.removeprefix("group/")
+    stored = snapshot.ownerships.get(name)
+    if stored is None or name not in snapshot.specs.groups or stored.record.operation == move.id:
+        return None
+    for later in preempting_moves(snapshot, move):
+        has_begun = later.begun or stored.record.operation == later.id
+        if later.id not in ended and (
+            has_begun or _refusal(snapshot, later, name, stored.record) is None
+        ):
+            who = later.who or "an operator"
+            return f"replaced by operation {later.id}, a preempting move requested by {who}"
     return None
 
 

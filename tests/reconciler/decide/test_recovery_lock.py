@@ -65,3 +65,53 @@ def test_a_wish_that_has_begun_is_not_held_up() -> None:
 def test_only_the_recovery_of_a_healthy_owner_holds_the_group(scene: Scene) -> None:
     decision = scene.operation(STOP, "group/web").decide()
     assert result(decision)[1] != WAITS
+
+
+def repeated_move(**later: Any) -> Scene:
+    scene = recovering().operation(MOVE, "group/web", id="01")
+    scene.store(scene.decide())
+    return scene.operation(MOVE, "group/web", id="02", **later)
+
+
+def phases(scene: Scene) -> list[OperationPhase]:
+    return [scene.snapshot().operations[name].record.phase for name in ("01", "02")]
+
+
+@pytest.mark.parametrize("has_recovery_ended", [False, True])
+def test_a_move_repeated_with_preempt_replaces_the_waiting_one(has_recovery_ended):
+    scene = repeated_move(preempt=True)
+    if has_recovery_ended:  # the owner can abort it before the coordinator decides
+        scene.monitor_status.clear()
+    decision = scene.decide()
+    assert granted(decision).operation == "02"
+    assert phases(scene.store(decision)) == [OperationPhase.FAILED, RUNNING]
+    said = scene.snapshot().operations["01"].record.result
+    assert said == "replaced by operation 02, a preempting move requested by alice"
+
+
+def test_a_move_that_was_already_overtaken_does_not_follow():
+    scene = repeated_move(preempt=True, phase=RUNNING, begun=True)
+    scene.monitor_status.clear()
+    decision = scene.decide()
+    assert granted(decision).operation == "02"
+    assert phases(scene.store(decision)) == [OperationPhase.FAILED, RUNNING]
+
+
+@pytest.mark.parametrize(
+    "later", [{}, {"preempt": True, "to": "n9"}, {"preempt": True, "to": "n2"}]
+)
+def test_a_plain_refused_or_needless_move_replaces_nothing(later):
+    scene = repeated_move(**later)
+    assert phases(scene.store(scene.decide()))[0] is PENDING
+
+
+def test_a_cancelled_move_replaces_nothing():
+    scene = repeated_move(preempt=True).operation(OperationKind.CANCEL, "operation/02", id="03")
+    assert phases(scene.store(scene.decide())) == [PENDING, OperationPhase.FAILED]
+
+
+@pytest.mark.parametrize(("kind", "phase"), [(STOP, PENDING), (MOVE, RUNNING)])
+def test_neither_a_stop_nor_a_running_move_is_replaced(kind, phase):
+    scene = recovering().operation(kind, "group/web", id="01", phase=phase)
+    scene.operation(MOVE, "group/web", id="02", preempt=True)
+    assert phases(scene.store(scene.decide()))[0] is phase

@@ -181,6 +181,8 @@ def test_a_wish_waits_for_a_recovery_unless_it_preempts_it(scripted: ClusterUnde
     assert operation["result"] == "waiting while monitor sick recovers group ill (script)"
     assert scripted.owner("ill") == owner
     scripted.ctl("move", "ill", "--preempt")
+    scripted.wait_event("operation_failed", began, operation=waiting)
+    assert scripted.status(f"operation/{waiting}")["result"].startswith("replaced by operation")
     scripted.wait_group(name="ill", not_on=owner)
     failed = scripted.wait_event("recovery_script_failed", began, monitor="sick", by=owner)
     assert (
