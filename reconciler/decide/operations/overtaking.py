@@ -1,7 +1,8 @@
 """Finds the later operations that a stuck or waiting operation must give way to.
 
 A group's operations run in order, and one that has begun cannot be cancelled. Without this, the
-command that the group's status advises would wait behind it forever.
+command that the group's status advises would wait behind it forever, and a move that is repeated
+with `preempt` would run twice.
 """
 
 from collections.abc import Iterator

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from reconciler.decide.operations.recovery_lock import preempted_by
-from reconciler.decide.records import MonitorStatus, OperationKind, OperationPhase
+from reconciler.decide.records import MonitorStatus, OperationKind, OperationPhase, Requester
 from tests.support.decide.build import Scene, granted, result
 
 MOVE, START, STOP = OperationKind.MOVE, OperationKind.START, OperationKind.STOP
@@ -115,3 +115,39 @@ def test_neither_a_stop_nor_a_running_move_is_replaced(kind, phase):
     scene = recovering().operation(kind, "group/web", id="01", phase=phase)
     scene.operation(MOVE, "group/web", id="02", preempt=True)
     assert phases(scene.store(scene.decide()))[0] is phase
+
+
+def is_replaced(scene: Scene) -> bool:
+    operations = scene.store(scene.decide()).snapshot().operations
+    return operations["01"].record.result.startswith("replaced")
+
+
+@pytest.mark.parametrize("earlier", [{"requester": Requester.MONITOR}, {"move_back": True}])
+def test_a_move_that_nobody_typed_is_not_replaced(earlier):
+    scene = recovering().operation(MOVE, "group/web", id="01", **earlier)
+    assert not is_replaced(scene.operation(MOVE, "group/web", id="02", preempt=True))
+
+
+@pytest.mark.parametrize(
+    ("kind", "target", "later"),
+    [
+        (STOP, "group/web", {"id": "02", "preempt": True}),
+        (MOVE, "group/db", {"id": "02", "preempt": True}),
+        (MOVE, "group/web", {"id": "02"}),
+        (MOVE, "group/web", {"id": "00", "preempt": True}),
+    ],
+)
+def test_only_a_later_preempting_move_of_the_group_replaces_one(kind, target, later):
+    scene = recovering(step="").operation(MOVE, "group/web", id="01")
+    assert not is_replaced(scene.operation(kind, target, **later))
+
+
+def test_a_move_that_the_ownership_names_is_not_replaced_while_still_pending():
+    scene = repeated_move(preempt=True).own("n2", releasing=True, operation="01")
+    assert not is_replaced(scene)
+
+
+def test_a_move_that_has_reached_its_target_still_replaces_the_waiting_one():
+    scene = recovering().operation(MOVE, "group/web", id="01")
+    scene.operation(MOVE, "group/web", id="02", preempt=True, to="n2", phase=RUNNING, begun=True)
+    assert is_replaced(scene)
