@@ -32,17 +32,13 @@ from reconciler.decide.memo import with_memo
 from reconciler.decide.mirrors.source import plan_mirror_records
 from reconciler.decide.operations.cancel import plan_cancels
 from reconciler.decide.operations.drill_requests import drills_end
-from reconciler.decide.operations.plan import (
-    OperationsPlan,
-    operation_for,
-    plan_operations,
-    stopped_resources,
-)
+from reconciler.decide.operations.plan import OperationsPlan, operation_for, plan_operations
 from reconciler.decide.operations.prepared_moves import (
     own_preparations,
     waits_end,
     waits_for_target,
 )
+from reconciler.decide.operations.resource_requests import stopped_resources
 from reconciler.decide.ownership.adoption import follow_renames
 from reconciler.decide.ownership.case import (
     GroupCase,
