@@ -11,7 +11,7 @@ from clusterctl.views.cordon import cordon_words, undrain
 from clusterctl.views.group import GroupView, ResourceView, has_stopped, owner_lives
 from clusterctl.views.group_model import Role
 from clusterctl.views.incidents import Incident, recent_incidents
-from clusterctl.views.instances import role_resource
+from clusterctl.views.instances import absent_replicas, role_resource
 from clusterctl.views.jobs import job_json, job_notes
 from clusterctl.views.liveness import HEARD, doubt
 from clusterctl.views.maintenance import (
@@ -351,6 +351,15 @@ def _of_instances(view: GroupView, records: StoredRecords) -> list[Attention]:
         servers = ", ".join(one.server for one in waiting)
         text = f"runs with an older spec on {servers}: {waiting[0].reason}"
         found.append(Attention(Severity.WARNING, subject, text, waiting[0].next_command))
+    if away := absent_replicas(view, records):
+        text = (
+            f"no replica is known to run (drained or not reporting: {', '.join(away)}): "
+            "writes may have no second copy, or wait for one if replication is synchronous"
+        )
+        # Ending the drain of a server that is down would start no replica.
+        drained = [one for one in away if cordon_words(one, records) and not doubt(one, records)]
+        step = undrain(drained[0], records) if drained else f"clusterctl describe server/{away[0]}"
+        found.append(Attention(Severity.WARNING, subject, text, step))
     return found
 
 

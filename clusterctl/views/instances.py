@@ -182,6 +182,20 @@ def role_resource(group: GroupView, records: StoredRecords) -> str | None:
     return next((r.name for r in report.resources if r.type == ROLE_TYPE), None) if report else None
 
 
+def absent_replicas(group: GroupView, records: StoredRecords) -> list[str]:
+    """Return the drained or silent servers, if the group's primary has no known replica.
+
+    Such an instance is no problem by itself, but a primary may be unable to commit without it.
+    """
+    if group.phase is not Phase.ONLINE or role_resource(group, records) is None:
+        return []
+    running = [(one.server, one.role) for one in group.instances if one.role.is_healthy]
+    if running != [(group.owner, Role.PRIMARY)]:
+        return []
+    others = (one.server for one in group.instances if one.server != group.owner)
+    return [server for server in others if server in records.cordons or doubt(server, records)]
+
+
 def _merged(
     name: str,
     own: ResourceView | None,

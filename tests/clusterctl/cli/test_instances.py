@@ -115,13 +115,74 @@ def test_a_replica_without_a_report_is_a_warning(db: FakeCluster) -> None:
     assert [severity for severity, _ in alarms(db)] == ["warning"]
 
 
-def test_the_instance_of_a_lost_or_drained_server_adds_no_alarm(db: FakeCluster) -> None:
-    db.remove(KEYS.session("n2"))
-    fail(db, "n3")
-    db.put(KEYS.cordon("n3"), Cordon(server="n3"))
-    assert roles(db) == ["primary", "unknown", "failed"]
+def lose(cluster: FakeCluster, server: str) -> None:
+    cluster.remove(KEYS.session(server))
+
+
+def drain(cluster: FakeCluster, server: str) -> None:
+    name = f"db@{server}"
+    cluster.put(KEYS.cordon(server), Cordon(server=server))
+    cluster.put(KEYS.group(name), Ownership(group=name, epoch=1, follows="db"))
+
+
+def drain_and_lose(cluster: FakeCluster, server: str) -> None:
+    drain(cluster, server)
+    lose(cluster, server)
+
+
+def drain_after_a_failure(cluster: FakeCluster, server: str) -> None:
+    drain(cluster, server)
+    fail(cluster, server)
+
+
+@pytest.mark.parametrize(
+    ("remove", "role"), [(lose, "unknown"), (drain, "stopped"), (drain_after_a_failure, "failed")]
+)
+def test_the_instance_of_a_lost_or_drained_server_adds_no_alarm(db, remove, role) -> None:
+    remove(db, "n3")
+    assert roles(db) == ["primary", "replica", role]
     assert alarms(db) == []
     assert shown(db, "status")["state"] == "degraded"
+
+
+@pytest.mark.parametrize(
+    ("on_n2", "on_n3", "away", "step"),
+    [
+        (lose, lose, "n2, n3", "clusterctl describe server/n2"),
+        (drain, drain, "n2, n3", "clusterctl undrain n2"),
+        (lose, drain, "n2, n3", "clusterctl undrain n3"),
+        (drain_and_lose, lose, "n2, n3", "clusterctl describe server/n2"),
+        (fail, drain, "n3", "clusterctl undrain n3"),
+    ],
+)
+def test_a_primary_without_a_replica_is_a_warning(db, on_n2, on_n3, away, step) -> None:
+    on_n2(db, "n2")
+    on_n3(db, "n3")
+    text = (
+        f"no replica is known to run (drained or not reporting: {away}): "
+        "writes may have no second copy, or wait for one if replication is synchronous"
+    )
+    warning = {"severity": "warning", "object": "group/db", "text": text, "next": step}
+    assert warning in shown(db, "status")["attention"]
+    assert "no replica is known to run" in db.run("status").out
+    # A script that waits for the group during maintenance must not wait for the absent server.
+    code = db.run("wait", "db", "--for", "healthy", "--timeout", "1s").code
+    assert (code == 0) == (on_n2 is not fail)
+
+
+def test_only_a_running_primary_misses_its_replicas(db: FakeCluster) -> None:
+    drain(db, "n2")
+    drain(db, "n3")
+    instance(db, "n1", "replica")
+    assert not any("no replica" in text for _, text in alarms(db))
+    instance(db, "n1", "primary")
+    assert any("no replica" in text for _, text in alarms(db))
+    # Without the promotion in its owner's report, the group's resource is `all-primary`.
+    db.put(
+        KEYS.group_status("n1", "db"),
+        GroupStatus(group="db", server="n1", epoch=1, phase=Phase.ONLINE),
+    )
+    assert alarms(db) == []
 
 
 def test_wrong_roles_and_scores_are_not_green(db: FakeCluster) -> None:

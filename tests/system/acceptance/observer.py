@@ -34,8 +34,17 @@ def row_of(name: str) -> str:
 def green_rows(status: dict[str, Any]) -> list[str]:
     """Judge each row alone, so that a warning about one row does not excuse the others."""
     online = {row_of(one["name"]) for one in status.get("groups", ()) if one["phase"] == "online"}
-    flagged = {row_of(item["object"]) for item in status.get("attention", ())}
+    flagged = {row_of(item["object"]) for item in status.get("attention", ()) if _excuses(item)}
     return [] if "cluster" in flagged else sorted(online - flagged)
+
+
+def lacks_replica(item: dict[str, str]) -> bool:
+    return item.get("text", "").startswith("no replica is known to run")
+
+
+def _excuses(item: dict[str, str]) -> bool:
+    """A missing replica excuses no row that must accept writes without one."""
+    return not lacks_replica(item) or ROWS[row_of(item["object"])].waits_for_replica
 
 
 def shutdowns(server: str, history: Iterable[dict[str, Any]]) -> Iterator[Shutdown]:

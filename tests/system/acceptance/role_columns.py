@@ -6,6 +6,7 @@ import signal
 from tests.support.processes import pids_of
 from tests.system.acceptance.cluster import PAIR, Cluster, Failed, other
 from tests.system.acceptance.columns import Event
+from tests.system.acceptance.observer import lacks_replica
 from tests.system.acceptance.restored import RESTORE, choose_primary
 from tests.system.acceptance.rows.row import Row
 
@@ -74,9 +75,18 @@ def _drill(cluster: Cluster, server: str) -> None:
     cluster.settle(is_drilled=False)
     cluster.repaired.clear()
     cluster.ctl("drain", server)
+    cluster.wait(lambda: _without_warning(cluster))
     cluster.intend_shutdown(server, forced=True)
     cluster.ctl("fence", "drill", server, "--yes-i-mean", server)
     cluster.ctl("undrain", server)
+
+
+def _without_warning(cluster: Cluster) -> list[str]:
+    """Commits may wait for the drained replica. A short drill hides that from the judge."""
+    attention = cluster.status()["attention"]
+    warned = {one["object"] for one in attention if lacks_replica(one)}
+    groups = (f"group/{cluster.group(row)}" for row in _concerned(cluster))
+    return [f"{group} has no replica, and no warning" for group in groups if group not in warned]
 
 
 ROLE_COLUMNS: dict[str, Event] = {

@@ -111,6 +111,15 @@ def test_a_warning_excuses_only_its_own_row() -> None:
     assert green_rows(status) == ["web"]
 
 
+def test_a_missing_replica_excuses_only_a_row_that_waits_for_one() -> None:
+    names, text = ("paf", "pgsql", "redis"), "no replica is known to run"
+    status = {
+        "groups": [{"name": name, "phase": "online"} for name in names],
+        "attention": [{"object": f"group/{name}", "text": text} for name in names],
+    }
+    assert green_rows(status) == ["pgsql", "redis"]
+
+
 def test_the_log_keeps_a_half_written_line_for_later(tmp_path: Path) -> None:
     log, records = Log(tmp_path / "log"), CASES[None]["a failover"]
     for record in records:

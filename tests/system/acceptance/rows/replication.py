@@ -57,6 +57,7 @@ PAF = Row(
     name="paf",
     host=171,
     port=5433,
+    waits_for_replica=True,
     protocol=protocols.Postgres,
     process="postgres: replicated: walwriter",  # only a primary has one
     main_process=f"{_BIN}/postgres -D {_PAF_DATA}",

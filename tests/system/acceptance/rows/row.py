@@ -63,6 +63,8 @@ class Row:
     """What an upgrade of its package runs."""
     by_hand: tuple[str, str]
     """What an administrator does during a pause: first on the owner, then on the standby."""
+    waits_for_replica: bool = False
+    """Whether writes wait as long as no replica runs."""
     repair: Repair | None = None
     """For an agent that does not bring a former primary back by itself."""
     after_restore: str = ""
