@@ -185,6 +185,22 @@ def test_only_a_running_primary_misses_its_replicas(db: FakeCluster) -> None:
     assert alarms(db) == []
 
 
+def test_an_owner_that_is_being_drained_is_no_absent_replica(db: FakeCluster) -> None:
+    drain(db, "n2")
+    drain(db, "n3")
+    db.put(KEYS.cordon("n1"), Cordon(server="n1"))
+    assert any("(drained or not reporting: n2, n3)" in text for _, text in alarms(db))
+
+
+def test_a_stopping_group_misses_no_replica(db: FakeCluster) -> None:
+    drain(db, "n2")
+    drain(db, "n3")
+    role = ResourceStatus(name="pg", type="primary-role", state="active")
+    report = GroupStatus(group="db", server="n1", epoch=1, phase=Phase.STOPPING, resources=(role,))
+    db.put(KEYS.group_status("n1", "db"), report)
+    assert alarms(db) == [("warning", "stopping: pg is not demoted on n1 yet")]
+
+
 def test_wrong_roles_and_scores_are_not_green(db: FakeCluster) -> None:
     score(db, "n2", "-INFINITY")
     assert alarms(db) == []
