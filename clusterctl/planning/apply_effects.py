@@ -10,7 +10,7 @@ from clusterctl.views.group import group_view
 from clusterctl.views.maintenance import pause_for
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.effective_specs import specs_of
-from reconciler.decide.ownership.withheld import stopped_with
+from reconciler.decide.ownership.withheld import stopped_by_operator
 from reconciler.decide.records import Phase, Wanted
 from reconciler.decide.snapshot import Specs
 from specs.spec_set import ObjectRef
@@ -78,7 +78,7 @@ def what_stays_down(
 
 def _stopped_by_people(group: str, records: StoredRecords) -> tuple[str, ...]:
     owned = records.groups.get(group)
-    return stopped_with(owned, ()) if owned is not None else ()
+    return stopped_by_operator(owned) if owned is not None else ()
 
 
 def _group_of(ref: ObjectRef, proposal: Proposal) -> str:

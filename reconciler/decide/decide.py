@@ -58,7 +58,12 @@ from reconciler.decide.ownership.plan import plan_deleted, plan_group
 from reconciler.decide.ownership.preparation import groups_to_prepare
 from reconciler.decide.ownership.relations import Places, places_of, planning_order
 from reconciler.decide.ownership.retry import repeated_losses
-from reconciler.decide.ownership.withheld import stopped_with, withheld_depends, withheld_for
+from reconciler.decide.ownership.withheld import (
+    stopped_with,
+    with_stops,
+    withheld_depends,
+    withheld_for,
+)
 from reconciler.decide.records import (
     FailureKind,
     FenceIntent,
@@ -438,11 +443,9 @@ def _writes_of(snapshot: Snapshot, keys: Keys, plan: GroupPlan, case: GroupCase)
     writes = [plan.ownership] if plan.ownership else []
     if plan.ownership is None and case.record is not None and case.record.owner is not None:
         known = case.record
-        withheld = withheld_for(snapshot, known, known.owner or "")
-        kept = known
-        if (held := stopped_with(known, withheld)) != known.stopped_resources:
-            kept = known.model_copy(update={"stopped_resources": held})
-        stopped = stopped_resources(snapshot, case.name, kept)
+        requested = stopped_resources(snapshot, case.name, known)
+        withheld = with_stops(withheld_for(snapshot, known, known.owner or ""), requested)
+        stopped = stopped_with(requested, withheld)
         changed = {
             "stopped_resources": stopped,
             "withheld": withheld,

@@ -109,7 +109,7 @@ async def program_that_nobody_installed(cluster: SimCluster) -> None:
 
 async def new_script_that_cannot_be_stopped(cluster: SimCluster) -> None:
     """Its group moves without it, no server is reset, and nobody else starts what may be half there
-    until somebody corrects it."""
+    until the group is back on that server."""
     await all_up(cluster)
     before = boots(cluster)
     cluster.world.cannot_start.add("a-script")
@@ -122,7 +122,8 @@ async def new_script_that_cannot_be_stopped(cluster: SimCluster) -> None:
     await never(cluster, lambda: is_active(cluster, "a-script"), "started on n2 as it is", 60.0)
     expect(boots(cluster) == before, "no server is reset")
     add(cluster, "a-script", "a", level=61)
-    await until(cluster, lambda: is_active(cluster, "a-script"), "a corrected one starts")
+    cluster.operate(OperationKind.MOVE, "group/a", "n1")
+    await until(cluster, lambda: is_active(cluster, "a-script"), "a corrected one starts on n1")
 
 
 async def plain_stop_that_fails(cluster: SimCluster) -> None:

@@ -9,6 +9,7 @@ from reconciler.decide.operations.steps import (
     open_operations,
     running,
 )
+from reconciler.decide.ownership.withheld import stopped_by_operator, why_not_started
 from reconciler.decide.records import (
     Operation,
     OperationKind,
@@ -46,8 +47,11 @@ def resource_step(
             False,
             f"resource {name} belongs to group {group}, which is not running",
         )
+    withheld = next((each for each in ownership.record.withheld if each.resource == name), None)
+    if withheld is not None and operation.kind is OperationKind.START:
+        return finish(snapshot, keys, stored, False, why_not_started(withheld))
     status = snapshot.group_status.get((ownership.record.owner, group))
-    stopped = name in ownership.record.stopped_resources
+    stopped = name in stopped_by_operator(ownership.record)
     if operation.phase is OperationPhase.PENDING or status is None:
         return running(keys, stored)
     wanted = "inactive" if operation.kind is OperationKind.STOP else "active"
@@ -61,11 +65,12 @@ def resource_step(
 
 
 def stopped_resources(snapshot: Snapshot, group: str, record: Ownership) -> tuple[str, ...]:
-    """Return the group's resources that are to stay stopped.
+    """Return the group's resources that an operator wants to stay stopped.
 
     The result includes the effect of open requests to start or stop individual resources.
     """
-    stopped = set(record.stopped_resources)
+    stopped = set(stopped_by_operator(record))
+    withheld = {each.resource for each in record.withheld}
     report = snapshot.group_status.get((record.owner or "", group))
     if stopped and report is not None and report.revision == snapshot.specs.revision:
         # A stop ends with its resource. An owner that still has the spec would start it again.
@@ -80,6 +85,6 @@ def stopped_resources(snapshot: Snapshot, group: str, record: Ownership) -> tupl
             continue
         if operation.kind is OperationKind.STOP:
             stopped.add(name)
-        elif operation.kind is OperationKind.START:
+        elif operation.kind is OperationKind.START and name not in withheld:
             stopped.discard(name)
     return tuple(sorted(stopped))

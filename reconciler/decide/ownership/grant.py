@@ -33,7 +33,7 @@ from reconciler.decide.ownership.question import ask
 from reconciler.decide.ownership.relations import ruled_out
 from reconciler.decide.ownership.retry import next_try
 from reconciler.decide.ownership.waits import started_without, wait_to_start, waits_in_vain
-from reconciler.decide.ownership.withheld import stopped_with, withheld_for
+from reconciler.decide.ownership.withheld import stopped_by_operator, stopped_with, withheld_for
 from reconciler.decide.records import (
     Candidate,
     Cause,
@@ -262,7 +262,7 @@ def grant(
         follows=followed(snapshot, case.name),
         boot_id=session.record.boot_id,
         incarnation=session.record.incarnation,
-        stopped_resources=stopped_with(record, withheld),
+        stopped_resources=stopped_with(stopped_by_operator(record), withheld),
         on_store_loss=case.spec.on_store_loss,
         **granted_terms(snapshot, case.name, case.spec.on_store_loss, session.record),
         proof=proof,

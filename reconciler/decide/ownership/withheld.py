@@ -2,11 +2,13 @@
 
 A resource that never started and cannot be stopped either does not keep its group from moving. It
 is left behind, and no other server starts it until the boot on which it may be active has ended, or
-its spec changes.
+the group has returned to that server. A corrected spec is no proof: it stops nothing there.
 
 Invariant: a withheld resource is also listed in `stopped_resources`, which agents of every version
 obey.
 """
+
+from collections.abc import Collection
 
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Ownership, Withheld
@@ -25,15 +27,22 @@ def withheld_for(snapshot: Snapshot, record: Ownership, owner: str) -> tuple[Wit
     if release is not None and release.record.epoch == record.epoch:
         resources = snapshot.specs.resources_of(record.group)
         for name in release.record.left:
-            if name in resources and name not in record.stopped_resources:
+            # The stop of a withheld resource can fail on a server that never started it.
+            if name in resources and name not in found:
                 found[name] = Withheld(
                     resource=name,
                     spec=resource_digest(resources[name]),
                     server=release.record.server,
                     boot_id=release.record.boot_id,
+                    also_stopped=(name in record.stopped_resources) or None,
                 )
-    holds = (each for _, each in sorted(found.items()) if _holds(snapshot, record.group, each))
-    return tuple(each for each in holds if each.server != owner)
+    return tuple(
+        each
+        for _, each in sorted(found.items())
+        if each.server != owner
+        and _may_be_specified(snapshot, record.group, each.resource, owner)
+        and _is_same_boot(snapshot, each)
+    )
 
 
 def withheld_depends(snapshot: Snapshot, keys: Keys, group: str) -> tuple[tuple[str, int], ...]:
@@ -45,25 +54,47 @@ def withheld_depends(snapshot: Snapshot, keys: Keys, group: str) -> tuple[tuple[
     return same_sessions(snapshot, keys, *sorted(servers))
 
 
-def stopped_with(record: Ownership, withheld: tuple[Withheld, ...]) -> tuple[str, ...]:
-    """Return the resources to keep stopped: those that an operator stopped, plus `withheld`."""
-    by_people = set(record.stopped_resources) - {each.resource for each in record.withheld}
-    return tuple(sorted(by_people | {each.resource for each in withheld}))
+def stopped_by_operator(record: Ownership) -> tuple[str, ...]:
+    """Return the stopped resources, without those that are only withheld."""
+    only_withheld = {each.resource for each in record.withheld if not each.also_stopped}
+    return tuple(name for name in record.stopped_resources if name not in only_withheld)
+
+
+def stopped_with(stopped: Collection[str], withheld: tuple[Withheld, ...]) -> tuple[str, ...]:
+    """Return the resources to keep stopped: those that an operator `stopped`, plus `withheld`."""
+    return tuple(sorted({*stopped, *(each.resource for each in withheld)}))
+
+
+def with_stops(withheld: tuple[Withheld, ...], stopped: Collection[str]) -> tuple[Withheld, ...]:
+    """Return `withheld`, with the resources that an operator `stopped` marked as such."""
+    return tuple(
+        each.model_copy(update={"also_stopped": (each.resource in stopped) or None})
+        for each in withheld
+    )
+
+
+def why_not_started(each: Withheld) -> str:
+    """Return why the resource must not start, and how to end that."""
+    return (
+        f"{each.resource} cannot start: it may be partly active on {each.server}, which could not "
+        f"stop it; correct its spec and move its group back, or restart {each.server}"
+    )
 
 
 def why_withheld(record: Ownership) -> tuple[str, ...]:
     """Return a message for each resource that must not start because it may be active elsewhere."""
-    return tuple(
-        f"{each.resource} cannot start: it may be partly active on {each.server}, "
-        f"which cannot stop it; correct its spec or restart {each.server}"
-        for each in record.withheld
-    )
+    return tuple(why_not_started(each) for each in record.withheld)
 
 
-def _holds(snapshot: Snapshot, group: str, each: Withheld) -> bool:
-    resource = snapshot.specs.resources_of(group).get(each.resource)
-    if resource is None or resource_digest(resource) != each.spec:
-        return False
+def _may_be_specified(snapshot: Snapshot, group: str, resource: str, owner: str) -> bool:
+    """Return False once the resource is deleted and `owner` knows it, so it cannot start it."""
+    if resource in snapshot.specs.resources_of(group):
+        return True
+    report = snapshot.group_status.get((owner, group))
+    return report is None or report.revision != snapshot.specs.revision
+
+
+def _is_same_boot(snapshot: Snapshot, each: Withheld) -> bool:
     if proven_off(snapshot, each.server, each.boot_id):
         return False
     session = snapshot.sessions.get(each.server)

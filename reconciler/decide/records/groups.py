@@ -45,14 +45,16 @@ class Candidate(Record):
 class Withheld(Record):
     """A resource that may be partly active on `server`, so no other server may start it.
 
-    This applies only during the recorded boot of that server, and only while the resource's spec
-    has the digest `spec`.
+    This applies only during the recorded boot of that server. `spec` is the digest of the
+    resource's spec at that time, which older coordinators require. `also_stopped` means that an
+    operator has stopped the resource, so it stays stopped when it is no longer withheld.
     """
 
     resource: str
     spec: str
     server: str
     boot_id: str
+    also_stopped: bool | None = None
 
 
 class Ownership(CausedRecord):

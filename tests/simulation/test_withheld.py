@@ -1,0 +1,115 @@
+"""A resource that failed to start and to stop on one server starts on no other without a proof."""
+
+import asyncio
+
+import pytest
+
+from reconciler.decide.records import OperationKind, OperationPhase
+from tests.simulation.ordinary_life import add, is_active, take_back
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import never, play, until
+from tests.support.simulator.scenarios import all_up, ask, ownership, runs_on
+
+SCRIPT = "a-script"
+TARGET = f"resource/{SCRIPT}"
+
+
+async def left_on_n1(cluster: SimCluster, *, stopped_first: bool = False) -> None:
+    await all_up(cluster)
+    cluster.world.cannot_start.add(SCRIPT)
+    cluster.world.cannot_stop.add(SCRIPT)
+    add(cluster, SCRIPT, "a")
+    await asyncio.sleep(10.0)
+    if stopped_first:
+        cluster.operate(OperationKind.STOP, TARGET)
+        await asyncio.sleep(10.0)
+    cluster.operate(OperationKind.MOVE, "group/a", "n2")
+    async with asyncio.timeout(60.0):
+        while ownership(cluster).owner == "n1":  # noqa: ASYNC110
+            await asyncio.sleep(0.001)  # `until` is too slow: the fault must not reach n2
+    cluster.world.cannot_start.clear()
+    cluster.world.cannot_stop.clear()
+    await until(cluster, lambda: runs_on(cluster, "n2"), "a moves")
+
+
+async def stays_off(cluster: SimCluster) -> None:
+    await never(cluster, lambda: is_active(cluster, SCRIPT), "the script starts", 30.0)
+
+
+async def starts(cluster: SimCluster) -> None:
+    await until(cluster, lambda: is_active(cluster, SCRIPT), "the script starts")
+
+
+async def restart_n1(cluster: SimCluster) -> None:
+    cluster.set_power("n1", False)
+    await asyncio.sleep(5.0)
+    cluster.set_power("n1", True)
+    await until(cluster, lambda: not ownership(cluster).withheld, "n1's boot has ended")
+
+
+async def start_is_refused(cluster: SimCluster) -> None:
+    result = await ask(cluster, OperationKind.START, TARGET)
+    assert result.phase is OperationPhase.FAILED
+    assert "may be partly active on n1" in result.result
+    await stays_off(cluster)
+
+
+async def changed_spec(cluster: SimCluster) -> None:
+    await left_on_n1(cluster)
+    add(cluster, SCRIPT, "a", level=61)
+    await stays_off(cluster)
+    await ask(cluster, OperationKind.MOVE, "group/a", "n3")
+    await stays_off(cluster)
+    await restart_n1(cluster)
+    await starts(cluster)
+
+
+async def start_request(cluster: SimCluster) -> None:
+    await left_on_n1(cluster)
+    await start_is_refused(cluster)
+    await ask(cluster, OperationKind.MOVE, "group/a", "n1")
+    await starts(cluster)
+
+
+async def stopped_before_the_move(cluster: SimCluster) -> None:
+    await left_on_n1(cluster, stopped_first=True)
+    await start_is_refused(cluster)
+    await restart_n1(cluster)
+    await stays_off(cluster)
+    await ask(cluster, OperationKind.START, TARGET)
+    await starts(cluster)
+
+
+async def stopped_after_the_move(cluster: SimCluster) -> None:
+    await left_on_n1(cluster)
+    result = await ask(cluster, OperationKind.STOP, TARGET)
+    assert result.phase is OperationPhase.DONE
+    await ask(cluster, OperationKind.MOVE, "group/a", "n1")
+    await stays_off(cluster)
+    await ask(cluster, OperationKind.START, TARGET)
+    await starts(cluster)
+
+
+async def deleted_and_added_again(cluster: SimCluster) -> None:
+    await left_on_n1(cluster)
+    take_back(cluster, SCRIPT)
+    await stays_off(cluster)
+    assert (ownership(cluster).withheld, ownership(cluster).stopped_resources) == ((), ())
+    add(cluster, SCRIPT, "a")
+    await starts(cluster)
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize(
+    "story",
+    [
+        changed_spec,
+        start_request,
+        stopped_before_the_move,
+        stopped_after_the_move,
+        deleted_and_added_again,
+    ],
+)
+def test_a_withheld_resource(story, seed):
+    outcome = play(seed, story)
+    assert outcome.violation is None, "\n".join(outcome.trace[-40:])
