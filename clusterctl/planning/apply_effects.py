@@ -10,7 +10,7 @@ from clusterctl.views.group import group_view
 from clusterctl.views.maintenance import pause_for
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.effective_specs import specs_of
-from reconciler.decide.ownership.withheld import stopped_by_operator
+from reconciler.decide.ownership.withheld import stopped_by_operator, why_not_started
 from reconciler.decide.records import Phase, Wanted
 from reconciler.decide.snapshot import Specs
 from specs.spec_set import ObjectRef
@@ -72,6 +72,10 @@ def what_stays_down(
             for one in _stopped_by_people(name, records)
             if f"Resource/{one}" in proposal.texts
             and proposal.new.resources[one].spec.group == name
+        ]
+        withheld = owned.withheld if owned is not None else ()
+        found += [
+            why_not_started(one) for one in withheld if f"Resource/{one.resource}" in proposal.texts
         ]
     return tuple(found)
 

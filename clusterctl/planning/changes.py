@@ -9,6 +9,7 @@ from clusterctl.client.failure import Failure
 from clusterctl.views.group import GroupView, ResourceView, group_view
 from clusterctl.views.server import server_view
 from clusterctl.views.stored import StoredRecords
+from clusterctl.views.withheld import left_active_on
 from reconciler.repository import Conflict, StoredSet
 from specs.diff import ObjectChange
 from specs.errors import SpecProblem
@@ -138,13 +139,28 @@ def guard_removals(
     refusals: list[tuple[str, str]] = []
     for ref in sorted(proposal.leaving):
         refusal = _still_used(ref, proposal, records)
-        if refusal is not None and not (stopping and _can_stop(ref, proposal)):
+        if (withheld := _withheld_from_new_group(ref, proposal, records)) is not None:
+            refusals.append(withheld)
+        elif refusal is not None and not (stopping and _can_stop(ref, proposal)):
             refusals.append(refusal)
     if refusals:
         lines = "\n".join(f"refused: {text}" for text, _ in refusals)
         raise Failure(lines, ExitCode.REFUSED, refusals[0][1])
     if at_most_half:
         guard_half(proposal)
+
+
+def _withheld_from_new_group(
+    ref: ObjectRef, proposal: Proposal, records: StoredRecords
+) -> tuple[str, str] | None:
+    """Refuse to move a withheld resource to another group, which would start it at once."""
+    if ref.kind != "Resource" or ref.name not in proposal.new.resources:
+        return None
+    group = proposal.old.resources[ref.name].spec.group
+    if (server := left_active_on(records, group, ref.name)) is None:
+        return None
+    text = f"resource/{ref.name} may be partly active on {server}, so it cannot change its group"
+    return text, f"clusterctl describe group/{group}"
 
 
 def _can_stop(ref: ObjectRef, proposal: Proposal) -> bool:
@@ -236,11 +252,14 @@ def _resource_used(
     if cloned := [r for r in view.resources if r.name == ref.name and r.active_on is not None]:
         return _running_instances(view, ref.short, cloned)
     state = next((r.state for r in view.resources if r.name == ref.name), "unknown")
-    if view.owner is None or state == "inactive":
+    if view.owner is None:
         return None
     report = records.group_status.get((view.owner, view.name))
-    if view.live and report is not None and any(r.resource == ref.name for r in report.retries):
-        return None  # a newcomer that never came up: taking it back disturbs nobody
+    is_retried = report is not None and any(r.resource == ref.name for r in report.retries)
+    if is_retried and ref.name in proposal.new.resources:
+        state = "starting"  # its new group would start it before its stop has succeeded here
+    elif state == "inactive" or (view.live and is_retried):
+        return None  # taking back a newcomer that never came up disturbs nobody
     text = f"resource/{ref.name} is {state} on {view.owner} (group/{view.name} is {view.phase})"
     return text, f"clusterctl stop resource/{ref.name}"
 

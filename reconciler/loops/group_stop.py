@@ -65,7 +65,13 @@ class GroupStop:
         """Stop these resources in order. Raises `ResourceError` if one does not stop."""
         await self._freeze.end()
         group = self._state.specs.groups.get(self._here.group) if self._state.specs else None
-        await self._here.deactivate(names, epoch, group.spec.deactivation_retries if group else 0)
+        retries = group.spec.deactivation_retries if group else 0
+        held = self._here.slots.keys() & names
+        try:
+            await self._here.deactivate(names, epoch, retries)
+        finally:  # some may have stopped, although another has not
+            stopped = held - self._here.slots.keys()
+            self.left = tuple(name for name in self.left if name not in stopped)
 
     async def deactivate_all(self, want: LocalWant, names: set[str]) -> None:
         """Stop these resources. Raises `ResourceError` if a resource does not stop.

@@ -24,7 +24,7 @@ LONGEST_PAUSE_S = 300.0
 
 def add(cluster: SimCluster, name: str, group: str, *, level: int = 60) -> None:
     """Apply one more resource; with a new group where there is none of that name."""
-    spec = SimResource(group=group, name=name, level=level)
+    spec = SimResource(group=group, name=name, level=level, live=cluster.world.variant.live)
     specs = cluster.specs
     resources = {**specs.resources, name: Resource(metadata=Metadata(name=name), spec=spec)}
     groups = dict(specs.groups)

@@ -6,9 +6,11 @@ import pytest
 
 from reconciler.decide.records import OperationKind, OperationPhase
 from tests.simulation.ordinary_life import add, is_active, take_back
+from tests.support.simulator import restoring
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.play import never, play, until
 from tests.support.simulator.scenarios import all_up, ask, ownership, runs_on
+from tests.support.simulator.variants import Variant
 
 SCRIPT = "a-script"
 TARGET = f"resource/{SCRIPT}"
@@ -99,6 +101,46 @@ async def deleted_and_added_again(cluster: SimCluster) -> None:
     await starts(cluster)
 
 
+async def restored_backup(cluster: SimCluster) -> None:
+    await left_on_n1(cluster)
+    epoch = ownership(cluster).epoch
+    cluster.world.restored = True
+    restoring.restore(cluster, restoring.back_up(cluster), cluster.world.state.revision)
+    await asyncio.sleep(3.0)
+    restoring.say_restored(cluster)
+    await asyncio.sleep(40.0)
+    record = ownership(cluster)
+    assert record.epoch > epoch
+    # The group prefers n1, where the script may start. It must not look stopped by an operator.
+    assert (record.owner, record.stopped_resources) == ("n1", ())
+    await starts(cluster)
+
+
+async def corrected_before_the_move(cluster: SimCluster) -> None:
+    await all_up(cluster)
+    cluster.world.cannot_start.add(SCRIPT)
+    cluster.world.cannot_stop.add(SCRIPT)
+    for level in (60, 61):
+        add(cluster, SCRIPT, "a", level=level)
+        await asyncio.sleep(10.0)
+    cluster.world.cannot_start.clear()
+    cluster.world.cannot_stop.clear()
+    add(cluster, SCRIPT, "a", level=62)
+    await starts(cluster)
+    await ask(cluster, OperationKind.MOVE, "group/a", "n2")
+    assert SCRIPT in cluster.world.hosts["n2"].active
+
+
+def test_a_live_migration_withholds_it_too():
+    async def story(cluster: SimCluster) -> None:
+        await left_on_n1(cluster, stopped_first=True)
+        assert ownership(cluster).migrated
+        await start_is_refused(cluster)
+
+    outcome = play(1, story, variant=Variant(live=True))
+    assert outcome.violation is None, "\n".join(outcome.trace[-40:])
+
+
 @pytest.mark.parametrize("seed", [1, 2])
 @pytest.mark.parametrize(
     "story",
@@ -108,6 +150,8 @@ async def deleted_and_added_again(cluster: SimCluster) -> None:
         stopped_before_the_move,
         stopped_after_the_move,
         deleted_and_added_again,
+        restored_backup,
+        corrected_before_the_move,
     ],
 )
 def test_a_withheld_resource(story, seed):

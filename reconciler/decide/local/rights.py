@@ -465,9 +465,6 @@ def _release(
     ownership = snapshot.ownerships[group]
     if (first := keep_tail(snapshot, keys, ownership)) is not None:
         return first
-    arrived = local is not None and local.migrated_to and local.migrated_to == want.migrate_to
-    if arrived and (given := hand_over(snapshot, keys, group)) is not None:
-        return given
     stored = snapshot.releases.get(group)
     record = Release(
         group=group,
@@ -481,6 +478,9 @@ def _release(
         resource=local.unstartable if local is not None else None,
         idle_since=idle_since(snapshot, ownership.record, local) if local is not None else None,
     )
+    arrived = local is not None and local.migrated_to and local.migrated_to == want.migrate_to
+    if arrived and (given := hand_over(snapshot, keys, record)) is not None:
+        return given
     reason = Reason.of("group_released", group=group, epoch=want.epoch, reason=want.cause.text)
     return Write(
         key=keys.release(group),

@@ -18,7 +18,8 @@ from reconciler.decide.ownership.case import ownership_write
 from reconciler.decide.ownership.grant import proven_resources
 from reconciler.decide.ownership.placement import availability
 from reconciler.decide.ownership.preparation import likely_taker
-from reconciler.decide.records import Candidate, Ownership, Proof, Wanted
+from reconciler.decide.ownership.withheld import stopped_by_operator, stopped_with, with_left
+from reconciler.decide.records import Candidate, Ownership, Proof, Release, Wanted
 from reconciler.decide.servers.expiry import granted_terms
 from reconciler.decide.servers.membership import session_of
 from reconciler.decide.servers.store_life import first_epoch
@@ -50,17 +51,20 @@ def resumes(snapshot: Snapshot, record: Ownership) -> bool:
     return record.migrated and record.owner == snapshot.me
 
 
-def hand_over(snapshot: Snapshot, keys: Keys, group: str) -> Write | None:
+def hand_over(snapshot: Snapshot, keys: Keys, release: Release) -> Write | None:
     """Return the write that hands this server's group to the target of its live migration.
 
-    None means that the target can no longer take it, so the group has to be released.
+    It replaces `release`. None means that the target can no longer take the group, so it has to be
+    released.
     """
+    group = release.group
     record = snapshot.ownerships[group].record
     to = record.migrates_to
     session = session_of(snapshot, to)
     epoch = next_epoch(snapshot, group, max(record.epoch, first_epoch(snapshot)))
     if session is None or availability(snapshot, to) is not None or epoch != record.epoch + 1:
         return None
+    withheld = with_left(snapshot, record, release)
     changes = {
         "epoch": epoch,
         "owner": to,
@@ -77,6 +81,8 @@ def hand_over(snapshot: Snapshot, keys: Keys, group: str) -> Write | None:
             Candidate(server=to, eligible=True, reason="the group was live-migrated there"),
         ),
         "proven": proven_resources(snapshot, record),
+        "withheld": withheld,
+        "stopped_resources": stopped_with(stopped_by_operator(record), withheld),
         **granted_terms(snapshot, record.group, record.on_store_loss, session.record),
     }
     reason = Reason.of(

@@ -11,7 +11,7 @@ obey.
 from collections.abc import Collection
 
 from reconciler.decide.keys import Keys
-from reconciler.decide.records import Ownership, Withheld
+from reconciler.decide.records import Ownership, Release, Withheld
 from reconciler.decide.servers.membership import proven_off, same_sessions
 from reconciler.decide.snapshot import Snapshot, resource_digest
 
@@ -22,27 +22,32 @@ def withheld_for(snapshot: Snapshot, record: Ownership, owner: str) -> tuple[Wit
     They are derived from the group's last release, and from whether the other servers have rebooted
     since.
     """
-    found = {each.resource: each for each in record.withheld}
     release = snapshot.releases.get(record.group)
-    if release is not None and release.record.epoch == record.epoch:
-        resources = snapshot.specs.resources_of(record.group)
-        for name in release.record.left:
-            # The stop of a withheld resource can fail on a server that never started it.
-            if name in resources and name not in found:
-                found[name] = Withheld(
-                    resource=name,
-                    spec=resource_digest(resources[name]),
-                    server=release.record.server,
-                    boot_id=release.record.boot_id,
-                    also_stopped=(name in record.stopped_resources) or None,
-                )
+    left = release.record if release is not None and release.record.epoch == record.epoch else None
     return tuple(
         each
-        for _, each in sorted(found.items())
+        for each in (with_left(snapshot, record, left) if left else record.withheld)
         if each.server != owner
         and _may_be_specified(snapshot, record.group, each.resource, owner)
         and _is_same_boot(snapshot, each)
     )
+
+
+def with_left(snapshot: Snapshot, record: Ownership, release: Release) -> tuple[Withheld, ...]:
+    """Return the record's withheld resources, plus those that `release` leaves on its server."""
+    found = {each.resource: each for each in record.withheld}
+    resources = snapshot.specs.resources_of(record.group)
+    for name in release.left:
+        # The stop of a withheld resource can fail on a server that never started it.
+        if name in resources and name not in found:
+            found[name] = Withheld(
+                resource=name,
+                spec=resource_digest(resources[name]),
+                server=release.server,
+                boot_id=release.boot_id,
+                also_stopped=(name in record.stopped_resources) or None,
+            )
+    return tuple(found[name] for name in sorted(found))
 
 
 def withheld_depends(snapshot: Snapshot, keys: Keys, group: str) -> tuple[tuple[str, int], ...]:

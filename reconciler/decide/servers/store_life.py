@@ -219,6 +219,7 @@ def forget_owner(snapshot: Snapshot, keys: Keys, name: str) -> Write | None:
         left_on=left_on,
         proven=proven if left_on else _unknown_primary(snapshot, name),
         stopped_resources=stored.record.stopped_resources,
+        withheld=stored.record.withheld,
         on_store_loss=stored.record.on_store_loss,
         proof=Proof.RELEASED,
         **(stored.record.because if is_kept else Cause(RESTORED)).fields(),

@@ -22,7 +22,7 @@ def apply(cluster, name, start, stop):
     ]
     path = cluster.lab.directory / f"{name}.yaml"
     path.write_text("\n---\n".join(json.dumps(document) for document in documents))
-    cluster.ctl("apply", str(path))
+    return cluster.ctl("apply", str(path))
 
 
 def marked(cluster):
@@ -41,7 +41,8 @@ def test_a_corrected_script_starts_only_where_it_was_left(tmp_path):
         cluster.ctl("move", "group/jobs", "--to", "n2")
         assert marked(cluster) == ["n1"]
 
-        apply(cluster, "job", WORK, CLEAN_UP)
+        answer = apply(cluster, "job", WORK, CLEAN_UP)
+        assert "may be partly active on n1" in answer.out + answer.err
         refused = cluster.ctl("start", "resource/job", check=False)
         assert "may be partly active on n1" in refused.err
         cluster.wait_reason("move its group back", name="jobs")

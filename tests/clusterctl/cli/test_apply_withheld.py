@@ -1,0 +1,66 @@
+"""`apply` and a resource that may be partly active on a server that could not stop it."""
+
+import pytest
+
+from reconciler.decide.records import GroupStatus, Ownership, Release, Retry, Withheld
+from tests.support.cli.apply_setup import NEW
+from tests.support.cli.fixtures import KEYS, SPECS
+
+ADDRESS = next(one for one in SPECS.split("---\n") if "name: web-ip" in one)
+REGROUPED = ADDRESS.replace("group: web", "group: db")
+
+
+@pytest.fixture
+def online(cluster):
+    assert cluster.online().run("apply", "-f", cluster.file("new.yaml", NEW)).code == 0
+    return cluster
+
+
+def change(cluster, key, kind, **fields):
+    record = kind.from_bytes(cluster.records(key)[key])
+    cluster.put(key, record.model_copy(update=fields))
+
+
+def report_inactive(cluster, **fields):
+    key = KEYS.group_status("n1", "web")
+    resources = GroupStatus.from_bytes(cluster.records(key)[key]).resources
+    inactive = tuple(one.model_copy(update={"state": "inactive"}) for one in resources)
+    change(cluster, key, GroupStatus, resources=inactive, **fields)
+
+
+def withheld_by_the_owner(cluster, boot_id):
+    report_inactive(cluster)
+    withheld = (Withheld(resource="web-ip", spec="", server="n2", boot_id=boot_id),)
+    change(cluster, KEYS.group("web"), Ownership, withheld=withheld, stopped_resources=("web-ip",))
+
+
+def left_by_a_stop(cluster, boot_id):
+    change(cluster, KEYS.group("web"), Ownership, owner=None)
+    release = Release(group="web", epoch=3, server="n2", boot_id=boot_id, left=("web-ip",))
+    cluster.put(KEYS.release("web"), release)
+
+
+def regroup(cluster, *options):
+    return cluster.run("apply", "-f", cluster.file("moved.yaml", REGROUPED), *options)
+
+
+@pytest.mark.parametrize("options", [(), ("--stop",)])
+@pytest.mark.parametrize("leave", [withheld_by_the_owner, left_by_a_stop])
+def test_it_does_not_change_its_group(online, leave, options):
+    leave(online, "boot-n2")
+    result = regroup(online, *options)
+    assert result.code == 5
+    assert "resource/web-ip may be partly active on n2" in result.err
+
+
+@pytest.mark.parametrize("leave", [withheld_by_the_owner, left_by_a_stop])
+def test_it_changes_its_group_after_a_reboot(online, leave):
+    leave(online, "an-earlier-boot")
+    assert regroup(online).code == 0
+
+
+def test_a_retried_resource_is_stopped_before_it_changes_its_group(online):
+    report_inactive(online, retries=(Retry(resource="web-ip", reason="exit code 1"),))
+    result = regroup(online)
+    assert result.code == 5
+    assert "clusterctl stop resource/web-ip" in result.err
