@@ -9,11 +9,13 @@ def left_active_on(records: StoredRecords, group: str, resource: str) -> str | N
     if owned is None:
         return None
     places = [(each.server, each.boot_id) for each in owned.withheld if each.resource == resource]
-    # Until the next grant, only the release has it.
+    # An older coordinator leaves it in the release until the next grant.
     if release is not None and release.epoch == owned.epoch and resource in release.left:
         places.append((release.server, release.boot_id))
     for server, boot_id in places:
-        session = records.sessions.get(server)
+        session, fence = records.sessions.get(server), records.fences.get(server)
+        if fence is not None and fence.proof_for(boot_id) is not None:
+            continue
         if session is None or session.boot_id == boot_id:
             return server
     return None

@@ -59,6 +59,7 @@ from reconciler.decide.ownership.preparation import groups_to_prepare
 from reconciler.decide.ownership.relations import Places, places_of, planning_order
 from reconciler.decide.ownership.retry import repeated_losses
 from reconciler.decide.ownership.withheld import (
+    keep_withheld,
     stopped_with,
     with_stops,
     withheld_depends,
@@ -461,6 +462,8 @@ def _writes_of(snapshot: Snapshot, keys: Keys, plan: GroupPlan, case: GroupCase)
             writes.append(
                 Write(keys.group(case.name), record, stored.mod_revision, reason, depends)
             )
+    elif plan.ownership is None and case.record is not None:
+        writes.extend(keep_withheld(snapshot, keys, case.record))
     if plan.keep_verdict and not case.failures:
         return writes
     verdict = plan.verdict

@@ -49,10 +49,10 @@ async def restart_n1(cluster: SimCluster) -> None:
     await until(cluster, lambda: not ownership(cluster).withheld, "n1's boot has ended")
 
 
-async def start_is_refused(cluster: SimCluster) -> None:
+async def start_is_refused(cluster: SimCluster, server: str = "n1") -> None:
     result = await ask(cluster, OperationKind.START, TARGET)
     assert result.phase is OperationPhase.FAILED
-    assert "may be partly active on n1" in result.result
+    assert f"may be partly active on {server}" in result.result
     await stays_off(cluster)
 
 
@@ -101,18 +101,44 @@ async def deleted_and_added_again(cluster: SimCluster) -> None:
     await starts(cluster)
 
 
-async def restored_backup(cluster: SimCluster) -> None:
-    await left_on_n1(cluster)
+async def left_on_n3(cluster: SimCluster, kind: OperationKind, to: str | None) -> None:
+    """Unlike n1, that server does not get the group after a restore."""
+    cluster.world.state.store_id = "store-1"  # so that the agents notice a restore
+    await all_up(cluster)
+    await ask(cluster, OperationKind.MOVE, "group/a", "n3")
+    cluster.world.cannot_start.add(SCRIPT)
+    cluster.world.cannot_stop.add(SCRIPT)
+    add(cluster, SCRIPT, "a")
+    await asyncio.sleep(10.0)
+    await ask(cluster, kind, "group/a", to)
+    await asyncio.sleep(1.0)
+    cluster.world.cannot_start.clear()
+    cluster.world.cannot_stop.clear()
+
+
+async def back_up_and_restore(cluster: SimCluster) -> None:
     epoch = ownership(cluster).epoch
     cluster.world.restored = True
     restoring.restore(cluster, restoring.back_up(cluster), cluster.world.state.revision)
     await asyncio.sleep(3.0)
     restoring.say_restored(cluster)
     await asyncio.sleep(40.0)
-    record = ownership(cluster)
-    assert record.epoch > epoch
-    # The group prefers n1, where the script may start. It must not look stopped by an operator.
-    assert (record.owner, record.stopped_resources) == ("n1", ())
+    assert ownership(cluster).epoch > epoch
+
+
+async def backup_after_a_move(cluster: SimCluster) -> None:
+    await left_on_n3(cluster, OperationKind.MOVE, "n1")
+    await back_up_and_restore(cluster)
+    assert runs_on(cluster, "n1")
+    await start_is_refused(cluster, "n3")
+
+
+async def backup_of_a_stopped_group(cluster: SimCluster) -> None:
+    await left_on_n3(cluster, OperationKind.STOP, None)
+    await back_up_and_restore(cluster)
+    await ask(cluster, OperationKind.START, "group/a", "n1")
+    await start_is_refused(cluster, "n3")
+    await ask(cluster, OperationKind.MOVE, "group/a", "n3")
     await starts(cluster)
 
 
@@ -150,7 +176,8 @@ def test_a_live_migration_withholds_it_too():
         stopped_before_the_move,
         stopped_after_the_move,
         deleted_and_added_again,
-        restored_backup,
+        backup_after_a_move,
+        backup_of_a_stopped_group,
         corrected_before_the_move,
     ],
 )

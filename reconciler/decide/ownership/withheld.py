@@ -10,6 +10,7 @@ obey.
 
 from collections.abc import Collection
 
+from reconciler.decide.actions import Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Ownership, Release, Withheld
 from reconciler.decide.servers.membership import proven_off, same_sessions
@@ -48,6 +49,21 @@ def with_left(snapshot: Snapshot, record: Ownership, release: Release) -> tuple[
                 also_stopped=(name in record.stopped_resources) or None,
             )
     return tuple(found[name] for name in sorted(found))
+
+
+def keep_withheld(snapshot: Snapshot, keys: Keys, record: Ownership) -> list[Write]:
+    """Return the write, if any, that updates the withheld resources of a group without an owner.
+
+    The release alone is not enough until the next grant, because a backup does not include it.
+    """
+    withheld = withheld_for(snapshot, record, "")
+    if withheld == record.withheld:
+        return []
+    stopped = stopped_with(stopped_by_operator(record), withheld)
+    new = record.model_copy(update={"withheld": withheld, "stopped_resources": stopped})
+    depends = withheld_depends(snapshot, keys, record.group)
+    expected = snapshot.ownerships[record.group].mod_revision
+    return [Write(keys.group(record.group), new, expected, None, depends)]
 
 
 def withheld_depends(snapshot: Snapshot, keys: Keys, group: str) -> tuple[tuple[str, int], ...]:

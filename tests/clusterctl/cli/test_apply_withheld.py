@@ -2,7 +2,15 @@
 
 import pytest
 
-from reconciler.decide.records import GroupStatus, Ownership, Release, Retry, Withheld
+from reconciler.decide.records import (
+    FenceOutcome,
+    FenceRecord,
+    GroupStatus,
+    Ownership,
+    Release,
+    Retry,
+    Withheld,
+)
 from tests.support.cli.apply_setup import NEW
 from tests.support.cli.fixtures import KEYS, SPECS
 
@@ -56,6 +64,17 @@ def test_it_does_not_change_its_group(online, leave, options):
 @pytest.mark.parametrize("leave", [withheld_by_the_owner, left_by_a_stop])
 def test_it_changes_its_group_after_a_reboot(online, leave):
     leave(online, "an-earlier-boot")
+    assert regroup(online).code == 0
+
+
+def test_it_changes_its_group_after_a_fence(online):
+    left_by_a_stop(online, "boot-n2")
+    online.remove(KEYS.session("n2"))
+    assert regroup(online).code == 5
+    fence = FenceRecord(
+        server="n2", covers=("boot-n2",), outcome=FenceOutcome.CONFIRMED_OFF, executor="n1"
+    )
+    online.put(KEYS.fence("n2"), fence)
     assert regroup(online).code == 0
 
 
