@@ -142,6 +142,20 @@ async def backup_of_a_stopped_group(cluster: SimCluster) -> None:
     await starts(cluster)
 
 
+async def restart_while_the_group_is_stopped(cluster: SimCluster) -> None:
+    """The stop also fails on n2, which never started the script and must not be blamed."""
+    await left_on_n1(cluster)
+    cluster.world.cannot_stop.add(SCRIPT)
+    await ask(cluster, OperationKind.STOP, "group/a")
+    cluster.world.cannot_stop.clear()
+    cluster.set_power("n1", False)
+    await asyncio.sleep(5.0)
+    cluster.set_power("n1", True)
+    await asyncio.sleep(60.0)
+    await ask(cluster, OperationKind.START, "group/a", "n3")
+    await starts(cluster)
+
+
 async def corrected_before_the_move(cluster: SimCluster) -> None:
     await all_up(cluster)
     cluster.world.cannot_start.add(SCRIPT)
@@ -178,6 +192,7 @@ def test_a_live_migration_withholds_it_too():
         deleted_and_added_again,
         backup_after_a_move,
         backup_of_a_stopped_group,
+        restart_while_the_group_is_stopped,
         corrected_before_the_move,
     ],
 )

@@ -52,18 +52,21 @@ def with_left(snapshot: Snapshot, record: Ownership, release: Release) -> tuple[
 
 
 def keep_withheld(snapshot: Snapshot, keys: Keys, record: Ownership) -> list[Write]:
-    """Return the write, if any, that updates the withheld resources of a group without an owner.
+    """Return the write, if any, that records what the last owner of a stopped group has left.
 
     The release alone is not enough until the next grant, because a backup does not include it.
+    Only the grant removes entries: until then, the release would bring one back for its own server.
     """
-    withheld = withheld_for(snapshot, record, "")
+    release = snapshot.releases.get(record.group)
+    if release is None or release.record.epoch != record.epoch:
+        return []
+    withheld = with_left(snapshot, record, release.record)
     if withheld == record.withheld:
         return []
     stopped = stopped_with(stopped_by_operator(record), withheld)
     new = record.model_copy(update={"withheld": withheld, "stopped_resources": stopped})
-    depends = withheld_depends(snapshot, keys, record.group)
     expected = snapshot.ownerships[record.group].mod_revision
-    return [Write(keys.group(record.group), new, expected, None, depends)]
+    return [Write(keys.group(record.group), new, expected)]
 
 
 def withheld_depends(snapshot: Snapshot, keys: Keys, group: str) -> tuple[tuple[str, int], ...]:
