@@ -307,13 +307,24 @@ class SimPeers:
     def _others(self, sender: str) -> list[tuple[str, tuple[float | None, int]]]:
         return list(self._beside.beside(sender, self._me).items()) if self._beside else []
 
+    def _awaited(self) -> tuple[bool, ...]:
+        """Return for each peer's disk and serial line whether its first heartbeat is still due.
+
+        It arrives between two ticks. The real daemon reports it at once, so the cached view must
+        not outlive it.
+        """
+        if self._beside is None:
+            return ()
+        others = (name for name in self._world.names if name != self._me)
+        return tuple(at is None for name in others for _, (at, _) in self._others(name))
+
     def view(self) -> PeersView:
         world, host, now = self._world, self._host, self._world.loop.now
         pulse = self._connected()
         alive = pulse is not None and now >= max(host.pulse_blind_until, host.pulse_up_since)
         paused = now < host.resumed_at + silence_s(world)
         tick = world.ears.tick
-        key = (tick, world.version, alive, paused, pulse, self._said(pulse))
+        key = (tick, world.version, alive, paused, pulse, self._said(pulse), self._awaited())
         if self._viewed != key:
             # A pulse that is away, or blames nobody after a pause, told its last view before.
             peers = self._view.peers
