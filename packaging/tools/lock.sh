@@ -12,11 +12,12 @@ command -v uv >/dev/null || {
   exit 1
 }
 
+# One version for all Pythons: a package built on Debian 13 must also run on Debian 12.
 lock() {
   name=$1
   shift
-  uv pip compile -q pyproject.toml --universal --python-version 3.11 --generate-hashes \
-    --no-annotate --custom-compile-command 'make lock' -o "$locks/$name.txt" "$@"
+  uv pip compile -q pyproject.toml --universal --python-version 3.11 --fork-strategy fewest \
+    --generate-hashes --no-annotate --custom-compile-command 'make lock' -o "$locks/$name.txt" "$@"
 }
 
 lock long --extra dev --extra postgresql --extra mysql --extra oracle --extra odbc \

@@ -69,7 +69,7 @@ prepare() { # VERSION INTERPRETER
 
 unpack_next
 failed='' run=''
-for version in 3.11 3.12 3.13 $next_python; do
+for version in 3.11 3.12 3.13 3.14 3.15; do
   program=$(interpreter "$version")
   if [ -z "$program" ]; then
     say "no Python $version here"
