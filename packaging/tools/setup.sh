@@ -20,6 +20,7 @@ locks=$root/packaging/requirements
 stamp=$venv/.ready
 wish=${1:-}
 updated=
+lock_timeout_s=1200
 
 say() { printf '%s\n' "setup: $*" >&2; }
 
@@ -44,6 +45,9 @@ install_packages() {
   command -v apt-get >/dev/null || die "these programs are missing, install them: $*"
   [ "$(id -u)" = 0 ] || die "packages are missing; next: sudo apt-get install -y --no-install-recommends $*" 8
   say "installing $*"
+  # One setup at a time: the first to finish would remove the policy that the other relies on.
+  exec 9>/run/clusterctl-setup.lock
+  flock -w $lock_timeout_s 9 || die "another setup is still installing packages; next: run this again"
   policy=/usr/sbin/policy-rc.d
   if [ ! -e $policy ]; then
     trap 'rm -f /usr/sbin/policy-rc.d' EXIT INT TERM
@@ -55,15 +59,16 @@ install_packages() {
   update_lists
   # A package's script may signal process 1 (libc6: `telinit u`). A process 1 that is not systemd can
   # end of it, and this machine with it: so the scripts get one of their own.
-  set -- apt-get install -y -q --no-install-recommends "$@"
+  set -- apt-get install -y -q -o DPkg::Lock::Timeout=$lock_timeout_s --no-install-recommends "$@"
   if [ ! -d /run/systemd/system ] && unshare --pid --fork --mount-proc true 2>/dev/null; then
     set -- unshare --pid --fork --kill-child --mount-proc "$@"
   fi
-  DEBIAN_FRONTEND=noninteractive "$@" >&2
+  DEBIAN_FRONTEND=noninteractive "$@" >&2 9>&-
   if [ -n "$policy" ]; then
     rm -f $policy
     trap - EXIT INT TERM
   fi
+  exec 9>&-
 }
 
 # program:package
@@ -181,7 +186,7 @@ usable() {
 
 # The system's comes first: the package runs on it, and one built by hand is usually not optimized.
 find_python() {
-  for name in /usr/bin/python3 python3 python3.13 python3.12 python3.11; do
+  for name in /usr/bin/python3 python3 python3.15 python3.14 python3.13 python3.12 python3.11; do
     if command -v "$name" >/dev/null 2>&1 && usable "$name"; then
       command -v "$name"
       return 0
