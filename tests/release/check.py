@@ -65,6 +65,6 @@ def _attempt(clone: Clone, code: str, stage: Stage, log: Path) -> Attempt:
         machine=f"{system['PRETTY_NAME']}, {platform.machine()}, {os.cpu_count()} cores",
         minutes=round((time.monotonic() - began) / 60, 1),
         has_passed=has_passed and not results.has_only_skipped(summary),
-        summary=summary,
+        summary=summary if has_passed else results.with_failures(summary, output),
         skipped=results.skips_in(output),
     )

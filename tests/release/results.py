@@ -11,6 +11,8 @@ from pathlib import Path
 _SKIP = re.compile(
     r"\s*(?:SKIPPED(?: \[(\d+)\])?|pythons:(?= no Python)) (?:\S+\.py(?::\d+)?: )?(.*)"
 )
+_FAILED = re.compile(r"^(?:FAILED|ERROR) (\S+\.py(?:::\w+)*)", re.MULTILINE)
+_NAMED_FAILURES = 5
 _PATH = re.compile(r"(?<![\w.])/(?:[\w.@+-]+/)+")
 _NOISE = re.compile(r"make(\[\d+\])?: |failed: .*/log\.txt$|\s*$")
 
@@ -88,6 +90,12 @@ def summary_of(output: str) -> str:
     """Return the last line of a stage's output, in which each of them sums up."""
     lines = (line for line in reversed(output.splitlines()) if not _NOISE.match(line))
     return _without_paths(next(lines, "").strip("= "))[:200]
+
+
+def with_failures(summary: str, output: str) -> str:
+    """Append the first tests that failed, because the log stays on the machine that ran them."""
+    names = list(dict.fromkeys(_FAILED.findall(output)))[:_NAMED_FAILURES]
+    return "; ".join([summary, *map(_without_paths, names)])
 
 
 def skips_in(output: str) -> dict[str, int]:

@@ -20,6 +20,8 @@ good:
 \t@echo x >>../runs; echo 'SKIPPED [2] tests/a.py:3: needs /dev/some/kvm'; echo '3 passed | $(ARGS)'
 moody:
 \t@test -e ../mood || { touch ../mood; echo '1 failed'; exit 1; }
+broken:
+\t@printf 'FAILED tests/a.py::test_%s - assert 0\\n' 'b[1]' 'b[2]' c; echo '3 failed'; exit 1
 measure:
 \t@echo 7 >docs/evidence/figures.md
 seeded:
@@ -75,6 +77,12 @@ def test_a_stage_runs_once_for_each_state_of_the_code(project, monkeypatch):
 
 def test_the_page_says_what_was_skipped_without_the_machine_s_paths(project):
     assert "| good | 2 | needs …/kvm |" in project.check(GOOD)
+
+
+def test_a_failed_stage_names_its_failed_tests(project):
+    project.check(Stage("broken", "It works.", "make broken"))
+    (attempt,) = results.read(project.source / check.RECORD)
+    assert attempt.summary == "3 failed; tests/a.py::test_b; tests/a.py::test_c"
 
 
 def test_a_failure_stands_until_the_code_changes(project):
