@@ -18,7 +18,7 @@ from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.settings import Settings
 from clusterctl.web.unix_peer import is_own_user
-from reconciler import json_lines
+from reconciler import json_lines, syscalls
 
 ANSWER_S = 60.0
 
@@ -79,5 +79,5 @@ def _start_unless_running(settings: Settings) -> None:
         files = [
             (os.POSIX_SPAWN_DUP2, fd, to) for to, fd in enumerate((listening.fileno(), log, log))
         ]
-        os.posix_spawn(sys.executable, words, os.environ, file_actions=files, setsid=True)
+        syscalls.spawn_in_session(words, os.environ, file_actions=files)
         os.close(log)

@@ -19,6 +19,7 @@ from collections.abc import Sequence
 from enum import StrEnum
 from pathlib import Path
 
+from reconciler import syscalls
 from reconciler.files import replace_file
 
 _START_S = 10.0
@@ -238,8 +239,7 @@ class BmcSimulator:
         argv = [*self._launch_prefix, "ipmi_sim", "-n", "-c", str(folder / "lan.conf")]
         argv += ["-f", str(folder / "emulator"), "-s", str(folder / "state")]
         flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
-        pid = os.posix_spawnp(
-            argv[0],
+        pid = syscalls.spawn_in_session(
             argv,
             os.environ,
             file_actions=[
@@ -247,7 +247,6 @@ class BmcSimulator:
                 (os.POSIX_SPAWN_OPEN, 1, str(folder / "log"), flags, 0o600),
                 (os.POSIX_SPAWN_DUP2, 1, 2),
             ],
-            setsid=True,
         )
         _write(folder / "pid", f"{pid} {_start_time(pid)}\n")
         return pid

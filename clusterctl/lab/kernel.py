@@ -13,6 +13,8 @@ import socket
 import struct
 from pathlib import Path
 
+from reconciler import syscalls
+
 CLONE_NEWNS = 0x00020000
 CLONE_NEWCGROUP = 0x02000000
 CLONE_NEWUTS = 0x04000000
@@ -119,13 +121,13 @@ def kill_and_wait(pid: int, start: int, timeout_s: float) -> bool:
     If the process is the init of a PID namespace, this waits until the whole namespace is empty.
     """
     try:
-        descriptor = os.pidfd_open(pid)
+        descriptor = syscalls.pidfd_open(pid)
     except ProcessLookupError:
         return True
     try:
         if process_start(pid) != start:
             return True
-        signal.pidfd_send_signal(descriptor, signal.SIGKILL)
+        syscalls.pidfd_send_signal(descriptor, signal.SIGKILL)
         poll = select.poll()
         poll.register(descriptor, select.POLLIN)
         return bool(poll.poll(timeout_s * 1000))

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from clusterctl.lab import disk, firmware, init, kernel, plan
 from clusterctl.lab.power import Ending
+from reconciler import syscalls
 
 ROOT = Path("/run/root")
 # folders that may be file systems of their own, which a copy of / does not have
@@ -68,7 +69,7 @@ def run(lab: plan.Plan, node: plan.Node, from_board: int, to_board: int) -> Endi
     listener.bind(NOTIFY)
     nspawn = _start(lab, node, boot_id)
     leader = _leader(listener, nspawn)
-    server = os.pidfd_open(leader)
+    server = syscalls.pidfd_open(leader)
     os.write(to_board, f"{boot_id} {leader}\n".encode())
     os.close(to_board)
     return _wait(nspawn, server, keys, listener, Path(f"/proc/self/fd/{cgroup}"))
@@ -137,7 +138,7 @@ def _escaped(path: Path | str) -> str:
 
 def _leader(listener: socket.socket, nspawn: int) -> int:
     """Return the pid of the server's process 1 as soon as nspawn reports it."""
-    ended = os.pidfd_open(nspawn)
+    ended = syscalls.pidfd_open(nspawn)
     try:
         while listener.fileno() in select.select([listener.fileno(), ended], [], [])[0]:
             for line in listener.recv(4096).splitlines():
@@ -150,7 +151,7 @@ def _leader(listener: socket.socket, nspawn: int) -> int:
 
 def _wait(nspawn: int, server: int, keys: int, listener: socket.socket, cgroup: Path) -> Ending:
     """Wait until the server stops. Stop it if that is requested through its SysRq trigger."""
-    ended, asked = os.pidfd_open(nspawn), None
+    ended, asked = syscalls.pidfd_open(nspawn), None
     while asked is None:
         ready, _, _ = select.select([ended, keys, listener.fileno()], [], [], LOOK_S)
         if not ready:
@@ -163,7 +164,7 @@ def _wait(nspawn: int, server: int, keys: int, listener: socket.socket, cgroup: 
             # nspawn repeats each status of the server's systemd, and both stop when it is not read
             listener.recv(4096)
     if asked is not None:
-        signal.pidfd_send_signal(server, signal.SIGKILL)
+        syscalls.pidfd_send_signal(server, signal.SIGKILL)
     _, status = os.waitpid(nspawn, 0)
     if asked is not None:
         return asked

@@ -15,6 +15,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, NoReturn
 
+from reconciler import syscalls
 from reconciler.probe.answer import OUTPUT_LIMIT, Answer, bad, good, unknown
 from reconciler.probe.result import Result, found, timed_out
 from reconciler.runner import cgroup, launch, tree
@@ -190,7 +191,7 @@ def _run(
         cancel_on=(watched,),
     )
     os.close(write)
-    child = os.pidfd_open(pid)
+    child = syscalls.pidfd_open(pid)
     waited = [child, read, watched]
     while True:
         ready, _, _ = select.select(waited, [], [], max(0.0, deadline - time.monotonic()))
@@ -210,7 +211,7 @@ def _run(
 
 def _input(text: str) -> int:
     """Return a descriptor from which the text can be read."""
-    descriptor = os.memfd_create("input")
+    descriptor = syscalls.memfd_create("input")
     os.pwrite(descriptor, text.encode(), 0)
     return descriptor
 

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from contextlib import ExitStack
 from typing import Any
 
+from reconciler import syscalls
 from reconciler.probe.answer import Answer, bad, good, unknown
 from reconciler.probe.result import Result, found
 from reconciler.runner.record import stat_fields
@@ -73,7 +74,7 @@ async def until_exit(settings: Mapping[str, Any], _timeout_s: float) -> Answer:
     with ExitStack() as opened:
         for pid in settings["pids"]:
             try:
-                handle = os.pidfd_open(pid)
+                handle = syscalls.pidfd_open(pid)
             except ProcessLookupError:
                 return good()
             opened.callback(os.close, handle)

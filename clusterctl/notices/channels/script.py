@@ -10,6 +10,7 @@ from typing import BinaryIO
 from clusterctl.notices.channels import SendError
 from clusterctl.notices.notice import Notice
 from clusterctl.text.redact import Redactor
+from reconciler import syscalls
 from specs.program import DEFAULT_PATH
 from specs.script import Script
 
@@ -72,7 +73,7 @@ async def send(channel: Script, notice: Notice) -> str:
 
 def _in_memory(data: bytes) -> BinaryIO:
     """Return an in-memory file with the data. No disk is used, because the disk may be full."""
-    file = os.fdopen(os.memfd_create("notice"), "w+b")
+    file = os.fdopen(syscalls.memfd_create("notice"), "w+b")
     file.write(data)
     file.seek(0)
     return file

@@ -19,6 +19,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import TypeVar
 
+from reconciler import syscalls
 from reconciler.adapters.linux.atomic_file import json_files, read_json, write_json
 from reconciler.adapters.linux.bounded_reader import in_own_thread
 from reconciler.adapters.linux.holders import settle
@@ -113,7 +114,7 @@ class LinuxDomains:
         """
         loop, pid, process = asyncio.get_running_loop(), self.pid(domain), None
         with suppress(ProcessLookupError):
-            process = os.pidfd_open(pid) if pid is not None else None
+            process = syscalls.pidfd_open(pid) if pid is not None else None
         if process is None:
             yield None
             return
@@ -132,7 +133,7 @@ class LinuxDomains:
                 return
             for number, limit in (*steps, (signal.SIGKILL, KILL_TIMEOUT_S)):
                 with suppress(ProcessLookupError):
-                    signal.pidfd_send_signal(process, number)
+                    syscalls.pidfd_send_signal(process, number)
                 await asyncio.wait([ended], timeout=limit)
         if not ended.done():
             raise HostError(f"the QEMU process of domain {domain} did not exit after SIGKILL")

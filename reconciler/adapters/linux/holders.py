@@ -7,13 +7,12 @@ import asyncio
 import os
 import signal
 import socket
-import sys
 from collections import deque
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
-from reconciler import children, json_lines
+from reconciler import children, json_lines, syscalls
 from reconciler.ports.host import HostError
 from reconciler.runner.record import Process, identify
 
@@ -177,12 +176,10 @@ class ForkServer:
             (os.POSIX_SPAWN_OPEN, 2, str(self._root / "errors.log"), log, 0o600),
         ]
         try:
-            self._pid = os.posix_spawn(
-                sys.executable,
+            self._pid = syscalls.spawn_in_session(
                 children.command("reconciler.runner"),
                 children.environment(os.defpath),
                 file_actions=actions,
-                setsid=True,
                 setsigmask=(),
                 setsigdef=(signal.SIGPIPE, signal.SIGXFSZ),
             )
@@ -205,7 +202,7 @@ def checked(answer: dict[str, Any]) -> dict[str, Any]:
 def kill(process: Process) -> bool:
     """Send SIGKILL to exactly this process. Return False if it is gone already."""
     try:
-        descriptor = os.pidfd_open(process.pid)
+        descriptor = syscalls.pidfd_open(process.pid)
     except OSError:
         return False
     try:
@@ -213,7 +210,7 @@ def kill(process: Process) -> bool:
         # process.
         if identify(process.pid) != process:
             return False
-        signal.pidfd_send_signal(descriptor, signal.SIGKILL)
+        syscalls.pidfd_send_signal(descriptor, signal.SIGKILL)
     except OSError:
         return False
     finally:
@@ -224,7 +221,7 @@ def kill(process: Process) -> bool:
 async def dead(pid: int) -> None:
     """Return when the process is dead, or after `DEATH_TIMEOUT_S`."""
     try:
-        descriptor = os.pidfd_open(pid)
+        descriptor = syscalls.pidfd_open(pid)
     except ProcessLookupError:
         return
     loop = asyncio.get_running_loop()

@@ -9,13 +9,12 @@ import itertools
 import os
 import signal
 import socket
-import sys
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from reconciler import children, json_lines
+from reconciler import children, json_lines, syscalls
 from reconciler.ports.probes import ProbesHung, ProbeUnavailable, Sample
 from reconciler.probe.command import CGROUP_PREFIX
 from reconciler.runner import cgroup
@@ -150,8 +149,7 @@ def _sample(said: Mapping[str, Any]) -> Sample:
 
 
 def _spawn(control: int) -> int:
-    return os.posix_spawn(
-        sys.executable,
+    return syscalls.spawn_in_session(
         children.command("reconciler.probe"),
         children.environment(os.defpath),
         file_actions=[
@@ -159,7 +157,6 @@ def _spawn(control: int) -> int:
             (os.POSIX_SPAWN_OPEN, 0, os.devnull, os.O_RDONLY, 0),
             (os.POSIX_SPAWN_OPEN, 1, os.devnull, os.O_WRONLY, 0),
         ],
-        setsid=True,
         setsigmask=(),
         setsigdef=(signal.SIGPIPE, signal.SIGXFSZ),
     )

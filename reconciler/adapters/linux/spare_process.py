@@ -7,6 +7,7 @@ import signal
 from contextlib import suppress
 from pathlib import Path
 
+from reconciler import syscalls
 from reconciler.adapters.linux.atomic_file import is_there
 from reconciler.procfs import PROC, process_directories
 from reconciler.spare import MODULE, SparePaths, read_text
@@ -98,12 +99,12 @@ class SpareProcess:
 
     def _signal(self, pid: int, number: int) -> None:
         with suppress(OSError):
-            descriptor = os.pidfd_open(pid)
+            descriptor = syscalls.pidfd_open(pid)
             try:
                 # Read after the descriptor was opened, so the pid cannot belong to another process.
                 words = _words(pid)
                 if MODULE in words or str(self._paths.own("etcd.yaml")) in words:
-                    signal.pidfd_send_signal(descriptor, number)
+                    syscalls.pidfd_send_signal(descriptor, number)
             finally:
                 os.close(descriptor)
 

@@ -17,7 +17,7 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any, Literal
 
-from reconciler import json_lines
+from reconciler import json_lines, syscalls
 from reconciler.adapters.linux.domains import LinuxDomains
 from reconciler.adapters.linux.saved_states import LinuxSavedStates
 from reconciler.patience import awake_timeout
@@ -153,7 +153,7 @@ class LinuxVirtualMachines:
         try:
             with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as copy:
                 copy.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                copy.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, UNSENT_BYTES)
+                copy.setsockopt(socket.IPPROTO_TCP, syscalls.TCP_NOTSENT_LOWAT, UNSENT_BYTES)
                 copy.setblocking(False)
                 async with awake_timeout(CALL_TIMEOUT_S):
                     await asyncio.get_running_loop().sock_connect(copy, (host, port))

@@ -4,10 +4,9 @@ import os
 import signal
 import socket
 import struct
-import sys
 from pathlib import Path
 
-from reconciler import children
+from reconciler import children, syscalls
 
 _PEER_CREDENTIALS = 12
 MAX_MESSAGE = 256 * 1024
@@ -30,12 +29,10 @@ def spawn_pulse(socket_path: Path, state_path: Path | None, log_path: Path | Non
     ]
     if log is not None:
         actions.append((os.POSIX_SPAWN_OPEN, 2, log, append, 0o600))
-    return os.posix_spawn(
-        sys.executable,
+    return syscalls.spawn_in_session(
         argv,
         children.environment(),
         file_actions=actions,
-        setsid=True,
         setsigmask=[],
         setsigdef=[signal.SIGTERM, signal.SIGINT, signal.SIGCHLD],
     )
@@ -81,7 +78,7 @@ def pulse_pid(sock: socket.socket) -> int:
 def kill_pulse(pid: int) -> bool:
     """Send SIGKILL to `pid` if it is a heartbeat daemon. Return False if it is not, or is gone."""
     try:
-        descriptor = os.pidfd_open(pid)
+        descriptor = syscalls.pidfd_open(pid)
     except OSError:
         return False
     try:
@@ -90,7 +87,7 @@ def kill_pulse(pid: int) -> bool:
         command = Path(f"/proc/{pid}/cmdline").read_bytes()
         if b"reconciler.pulse" not in command:
             return False
-        signal.pidfd_send_signal(descriptor, signal.SIGKILL)
+        syscalls.pidfd_send_signal(descriptor, signal.SIGKILL)
     except OSError:
         return False
     finally:

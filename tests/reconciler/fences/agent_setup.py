@@ -18,6 +18,7 @@ class Fake:
             return
         self.programs.mkdir()
         shutil.copy(Path(__file__).parent / "fence_fake", self.programs)
+        (self.programs / "fence_fake").chmod(0o755)  # a checkout may be writable by its group
         self.state.write_text("on")
 
     def device(self, **changes: object) -> AgentDevice:

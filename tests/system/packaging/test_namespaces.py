@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from reconciler import syscalls
 from tests.support.packaging.namespaces import Namespaces
 
 
@@ -28,7 +29,7 @@ def test_they_stay_those_of_the_server_when_its_pid_is_gone() -> None:
         with Namespaces(int(init)) as server:
             echo = (*server.enter(), "sh", "-c", "echo $$")
             assert int(subprocess.run(echo, capture_output=True, check=True).stdout) < 10
-            end = os.pidfd_open(int(init))
+            end = syscalls.pidfd_open(int(init))
             outer.kill()
             outer.wait()
             select.select([end], [], [], 10)  # it is killed a moment later
