@@ -66,7 +66,10 @@ class DeafProber:
 
 class Peers:
     def view(self) -> object:
-        return Scene().silence("n3").snapshot().peers
+        # The loop compares with the real clock, which on a new boot is earlier than the scene's.
+        scene = Scene()
+        scene.now = MonotonicClock().now()
+        return scene.silence("n3").snapshot().peers
 
 
 class Machine:
