@@ -38,7 +38,13 @@ have() { command -v "$1" >/dev/null 2>&1 || [ -x "/usr/sbin/$1" ] || [ -x "/sbin
 update_lists() {
   [ -z "$updated" ] || return 0
   updated=yes
-  if [ "$(id -u)" = 0 ]; then apt-get update -q >&2; fi
+  [ "$(id -u)" = 0 ] || return 0
+  # apt has no option to wait for the lock of its lists.
+  for delay in 0 5 15 40; do
+    sleep $delay
+    if apt-get update -q >&2; then return 0; fi
+  done
+  die "the package lists cannot be updated; next: apt-get update"
 }
 
 install_packages() {
