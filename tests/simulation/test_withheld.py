@@ -172,13 +172,20 @@ async def corrected_before_the_move(cluster: SimCluster) -> None:
 
 
 def test_a_live_migration_withholds_it_too():
+    migrated = []
+
     async def story(cluster: SimCluster) -> None:
         await left_on_n1(cluster, stopped_first=True)
-        assert ownership(cluster).migrated
+        migrated.append(ownership(cluster).migrated)
         await start_is_refused(cluster)
 
-    outcome = play(1, story, variant=Variant(live=True))
-    assert outcome.violation is None, "\n".join(outcome.trace[-40:])
+    # A third of the simulated migrations fall back to a stop and a start.
+    for seed in range(1, 21):
+        outcome = play(seed, story, variant=Variant(live=True))
+        assert outcome.violation is None, "\n".join(outcome.trace[-40:])
+        if any(migrated):
+            break
+    assert any(migrated)
 
 
 @pytest.mark.parametrize("seed", [1, 2])
