@@ -1,6 +1,7 @@
 """A pair sends no power-off command once the peer is heard again."""
 
 import asyncio
+import sys
 from dataclasses import replace
 
 from tests.simulation.pairs.setup import PAIR, both_armed
@@ -31,4 +32,7 @@ def test_an_agent_sees_the_first_heartbeat_of_a_repaired_serial_line_at_once():
 
 def test_a_heartbeat_on_the_serial_line_just_before_the_command():
     """On Python 3.11, it arrives 3 ms before the command is due, while the networks carry none."""
-    assert run_seed(44132667, 2).violation is None
+    outcome = run_seed(44132667, 2)
+    assert outcome.violation is None
+    if sys.version_info[:2] == (3, 11):
+        assert any("n1 fence_executed" in line and "have resumed" in line for line in outcome.trace)
