@@ -12,8 +12,10 @@ from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure, explained
 from clusterctl.planning.changes import guard_removals, short
 from clusterctl.planning.plan import Plan
+from clusterctl.planning.rules.withheld_resources import check_withheld
 from clusterctl.text.table import clean
 from clusterctl.views.cluster_state import read_run
+from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import OperationKind, OperationPhase
 from reconciler.ports.store import Indeterminate, StoreError
 from reconciler.repository import Conflict, RepositoryError
@@ -72,10 +74,17 @@ async def stop_first(
     asked: list[str] = []
     try:
         await _stop(connection, plan, asked, stop_timeout_s)
-        guard_removals(plan.proposal, await read_run(connection))
+        _check_stopped(plan, await read_run(connection))
     except (Failure, StoreError, asyncio.CancelledError) as error:
         raise _left_stopped(error, asked, "the specs are unchanged") from None
     return asked
+
+
+def _check_stopped(plan: Plan, records: StoredRecords) -> None:
+    """Raise `Failure` (5) if something still runs, or a stop has left a resource partly active."""
+    if new := [hold for hold in check_withheld(plan.proposal, records) if hold not in plan.holds]:
+        raise Failure("\n".join(f"refused: {hold.text}" for hold in new), ExitCode.REFUSED)
+    guard_removals(plan.proposal, records)
 
 
 async def _stop(connection: Connection, plan: Plan, asked: list[str], timeout_s: float) -> None:

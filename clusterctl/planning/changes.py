@@ -9,7 +9,6 @@ from clusterctl.client.failure import Failure
 from clusterctl.views.group import GroupView, ResourceView, group_view
 from clusterctl.views.server import server_view
 from clusterctl.views.stored import StoredRecords
-from clusterctl.views.withheld import left_active_on
 from reconciler.repository import Conflict, StoredSet
 from specs.diff import ObjectChange
 from specs.errors import SpecProblem
@@ -139,28 +138,13 @@ def guard_removals(
     refusals: list[tuple[str, str]] = []
     for ref in sorted(proposal.leaving):
         refusal = _still_used(ref, proposal, records)
-        if (withheld := _withheld_from_new_group(ref, proposal, records)) is not None:
-            refusals.append(withheld)
-        elif refusal is not None and not (stopping and _can_stop(ref, proposal)):
+        if refusal is not None and not (stopping and _can_stop(ref, proposal)):
             refusals.append(refusal)
     if refusals:
         lines = "\n".join(f"refused: {text}" for text, _ in refusals)
         raise Failure(lines, ExitCode.REFUSED, refusals[0][1])
     if at_most_half:
         guard_half(proposal)
-
-
-def _withheld_from_new_group(
-    ref: ObjectRef, proposal: Proposal, records: StoredRecords
-) -> tuple[str, str] | None:
-    """Refuse to move a withheld resource to another group, which would start it at once."""
-    if ref.kind != "Resource" or ref.name not in proposal.new.resources:
-        return None
-    group = proposal.old.resources[ref.name].spec.group
-    if (server := left_active_on(records, group, ref.name)) is None:
-        return None
-    text = f"resource/{ref.name} may be partly active on {server}, so it cannot change its group"
-    return text, f"clusterctl describe group/{group}"
 
 
 def _can_stop(ref: ObjectRef, proposal: Proposal) -> bool:

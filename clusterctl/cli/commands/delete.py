@@ -29,7 +29,8 @@ from clusterctl.client.objects import Ref
     "-y",
     "--yes",
     is_flag=True,
-    help="Delete even if a service then stays down, or more than half of all objects are deleted.",
+    help="Delete even if a service then stays down, a resource may be partly active, or more than "
+    "half of all objects are deleted.",
 )
 @reason_option("message", "Reason for the change; it is recorded with the revision.")
 @click.pass_obj

@@ -29,6 +29,7 @@ from clusterctl.planning.rules.server_findings import check_findings
 from clusterctl.planning.rules.stays_down import check_stays_down
 from clusterctl.planning.rules.stop_timeouts import check_stop_timeouts
 from clusterctl.planning.rules.version_rules import check_absent_agents, refuse_beside_older_agents
+from clusterctl.planning.rules.withheld_resources import check_withheld
 from clusterctl.planning.rules.witness_rules import check_witnesses
 from specs.rules.check import check
 from specs.rules.volume_rules import check_moves
@@ -74,6 +75,7 @@ CLUSTER_RULES: tuple[Rule[ClusterCheck], ...] = (
     Rule("held-servers", refuse_exposing_held_groups),
     Rule("hand-promotions", refuse_forgetting_promotions),
     Rule("witnesses", check_witnesses),
+    Rule("withheld-resources", lambda c: check_withheld(c.proposal, c.records)),
     Rule("removals", refuse_removals),
     Rule("stays-down", check_stays_down),
 )

@@ -16,6 +16,7 @@ from tests.support.cli.fixtures import KEYS, SPECS
 
 ADDRESS = next(one for one in SPECS.split("---\n") if "name: web-ip" in one)
 REGROUPED = ADDRESS.replace("group: web", "group: db")
+RENAMED = ADDRESS.replace("name: web-ip", "name: web-address")
 
 
 @pytest.fixture
@@ -83,3 +84,55 @@ def test_a_retried_resource_is_stopped_before_it_changes_its_group(online):
     result = regroup(online)
     assert result.code == 5
     assert "clusterctl stop resource/web-ip" in result.err
+
+
+def prune(cluster, replacement, *options):
+    """Apply all specs, with `replacement` in the place of the address."""
+    kept = [one for one in (*SPECS.split("---\n"), NEW) if "web-ip" not in one]
+    path = cluster.file("all.yaml", "---\n".join(filter(None, (*kept, replacement))))
+    return cluster.run("apply", "-f", path, "--prune", *options)
+
+
+def is_specified(cluster):
+    return cluster.run("get", "resource/web-ip").code == 0
+
+
+@pytest.mark.parametrize("options", [(), ("--stop", "--yes")])
+@pytest.mark.parametrize("leave", [withheld_by_the_owner, left_by_a_stop])
+def test_it_is_not_renamed(online, leave, options):
+    leave(online, "boot-n2")
+    result = prune(online, RENAMED, *options)
+    assert result.code == 5
+    assert "resource/web-ip may be partly active on n2, so it cannot be replaced" in result.err
+    assert is_specified(online)
+
+
+@pytest.mark.parametrize("leave", [withheld_by_the_owner, left_by_a_stop])
+@pytest.mark.parametrize("replacement", [RENAMED, ""])
+def test_it_is_renamed_or_deleted_after_a_reboot(online, leave, replacement):
+    leave(online, "an-earlier-boot")
+    assert prune(online, replacement).code == 0
+    assert not is_specified(online)
+
+
+@pytest.mark.parametrize("leave", [withheld_by_the_owner, left_by_a_stop])
+def test_its_deletion_needs_a_confirmation(online, leave):
+    leave(online, "boot-n2")
+    for result in (prune(online, ""), online.run("delete", "resource/web-ip")):
+        assert result.code == 5
+        assert "check that nothing of it runs there" in result.err
+    assert is_specified(online)
+    assert prune(online, "", "--yes").code == 0
+    assert not is_specified(online)
+
+
+@pytest.mark.parametrize("replacement", [RENAMED, ""])
+def test_it_stays_if_the_stop_for_its_removal_leaves_it_behind(online, replacement):
+    async def stop(*_):
+        left_by_a_stop(online, "boot-n2")
+
+    online.monkeypatch.setattr("clusterctl.planning.apply._stop", stop)
+    result = prune(online, replacement, "--stop", "--yes")
+    assert result.code == 5
+    assert "resource/web-ip may be partly active on n2" in result.err
+    assert is_specified(online)
