@@ -9,6 +9,7 @@ from clusterctl.client.failure import Failure
 from clusterctl.views.group import GroupView, ResourceView, group_view
 from clusterctl.views.server import server_view
 from clusterctl.views.stored import StoredRecords
+from clusterctl.views.withheld import retried_on
 from reconciler.repository import Conflict, StoredSet
 from specs.diff import ObjectChange
 from specs.errors import SpecProblem
@@ -238,8 +239,7 @@ def _resource_used(
     state = next((r.state for r in view.resources if r.name == ref.name), "unknown")
     if view.owner is None:
         return None
-    report = records.group_status.get((view.owner, view.name))
-    is_retried = report is not None and any(r.resource == ref.name for r in report.retries)
+    is_retried = retried_on(records, view.name, ref.name) is not None
     if is_retried and ref.name in proposal.new.resources:
         state = "starting"  # its new group would start it before its stop has succeeded here
     elif state == "inactive" or (view.live and is_retried):

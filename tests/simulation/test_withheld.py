@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from reconciler.decide.records import OperationKind, OperationPhase
+from tests.simulation.adoption import stories as adoption
 from tests.simulation.ordinary_life import add, is_active, take_back
 from tests.support.simulator import restoring
 from tests.support.simulator.cluster import SimCluster
@@ -18,6 +19,10 @@ TARGET = f"resource/{SCRIPT}"
 
 async def left_on_n1(cluster: SimCluster, *, stopped_first: bool = False) -> None:
     await all_up(cluster)
+    await leave_it_on_n1(cluster, stopped_first=stopped_first)
+
+
+async def leave_it_on_n1(cluster: SimCluster, *, stopped_first: bool = False) -> None:
     cluster.world.cannot_start.add(SCRIPT)
     cluster.world.cannot_stop.add(SCRIPT)
     add(cluster, SCRIPT, "a")
@@ -171,6 +176,32 @@ async def corrected_before_the_move(cluster: SimCluster) -> None:
     assert SCRIPT in cluster.world.hosts["n2"].active
 
 
+async def started_by_hand(cluster: SimCluster, server: str) -> None:
+    await adoption.begin(cluster)
+    await leave_it_on_n1(cluster)
+    await ask(cluster, OperationKind.STOP, "group/a")
+    cluster.world.hosts[server].foreign.update(cluster.specs.resources_of("a"))
+
+
+async def adopted_elsewhere(cluster: SimCluster) -> None:
+    await started_by_hand(cluster, "n2")
+    await adoption.refused(cluster, OperationKind.ADOPT, "may be partly active on n1")
+    forced = cluster.operate(OperationKind.ADOPT, "group/a", even_unready=True)
+    assert (await adoption.ended(cluster, forced)).phase is OperationPhase.DONE
+
+
+async def adopted_where_it_was_left(cluster: SimCluster) -> None:
+    await started_by_hand(cluster, "n1")
+    await adoption.done(cluster, OperationKind.ADOPT)
+
+
+async def adopted_after_its_deletion(cluster: SimCluster) -> None:
+    await started_by_hand(cluster, "n2")
+    cluster.world.hosts["n2"].foreign.remove(SCRIPT)
+    take_back(cluster, SCRIPT)
+    await adoption.done(cluster, OperationKind.ADOPT)
+
+
 def test_a_live_migration_withholds_it_too():
     migrated = []
 
@@ -201,6 +232,9 @@ def test_a_live_migration_withholds_it_too():
         backup_of_a_stopped_group,
         restart_while_the_group_is_stopped,
         corrected_before_the_move,
+        adopted_elsewhere,
+        adopted_where_it_was_left,
+        adopted_after_its_deletion,
     ],
 )
 def test_a_withheld_resource(story, seed):

@@ -26,7 +26,12 @@ _STATES = {True: "running", False: "stopped", None: "unknown"}
     is_flag=True,
     help="Only compare the specs with what runs. This is safe beside another cluster manager.",
 )
-@click.option("--force", is_flag=True, help="Take scripts without a status script as started.")
+@click.option(
+    "--force",
+    is_flag=True,
+    help="Take scripts without a status script as started, "
+    "and withheld resources as stopped elsewhere.",
+)
 @operation_options
 @click.pass_obj
 def command(

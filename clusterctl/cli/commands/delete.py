@@ -67,6 +67,7 @@ def command(
         from clusterctl.planning.apply import apply_plan, refuse_unconfirmed
         from clusterctl.planning.changes import guard_half, on_newest, short
         from clusterctl.planning.plan import plan_removal
+        from clusterctl.text.table import clean
         from specs.spec_set import ObjectRef
 
         async def change() -> tuple[list[str], int]:
@@ -81,6 +82,8 @@ def command(
                 refuse_unconfirmed(plan)
             for warning in plan.admission.warnings:
                 click.echo(str(warning), err=True)
+            for hold in plan.holds:
+                click.echo(clean(hold.text), err=True)
             if dry_run:
                 return names, 0
             why = message or f"delete {', '.join(one.short for one in wanted)}"[:200]

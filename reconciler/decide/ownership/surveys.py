@@ -11,6 +11,7 @@ from reconciler.decide.actions import Advice
 from reconciler.decide.ownership.instance_needs import missing_partner
 from reconciler.decide.ownership.placement import Placing, candidates
 from reconciler.decide.ownership.relations import places_of
+from reconciler.decide.ownership.withheld import withheld_for
 from reconciler.decide.records import Operation, OperationKind
 from reconciler.decide.records.surveys import FEATURE, Survey
 from reconciler.decide.servers.membership import (
@@ -169,8 +170,21 @@ def assess_adoption(
         for difference in (found.differences if found.runs else ("the resource does not run",))
     ]
     obstacles += () if force else unchecked(snapshot, group, "adopt")
+    obstacles += () if force else _left_elsewhere(snapshot, group, server)
     obstacles += _would_not_stay(snapshot, group, server)
     return Assessment(server, obstacles=tuple(obstacles), managers=managers)
+
+
+def _left_elsewhere(snapshot: Snapshot, group: str, server: str) -> Iterator[Advice]:
+    """Yield a refusal for each withheld resource, because a survey can miss what is left of it."""
+    stored, specified = snapshot.ownerships.get(group), snapshot.specs.resources_of(group)
+    for each in withheld_for(snapshot, stored.record, server) if stored else ():
+        if each.resource in specified:
+            text = (
+                f"{each.resource} may be partly active on {each.server}, which could not stop it; "
+                "restart that server, or check that nothing of it runs there"
+            )
+            yield Advice(text, f"clusterctl adopt {group} --force")
 
 
 def _assess_start(

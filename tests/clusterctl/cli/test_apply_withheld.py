@@ -53,13 +53,13 @@ def regroup(cluster, *options):
     return cluster.run("apply", "-f", cluster.file("moved.yaml", REGROUPED), *options)
 
 
-@pytest.mark.parametrize("options", [(), ("--stop",)])
+@pytest.mark.parametrize("options", [(), ("--stop", "--yes")])
 @pytest.mark.parametrize("leave", [withheld_by_the_owner, left_by_a_stop])
 def test_it_does_not_change_its_group(online, leave, options):
     leave(online, "boot-n2")
     result = regroup(online, *options)
     assert result.code == 5
-    assert "resource/web-ip may be partly active on n2" in result.err
+    assert "partly active on n2, so it cannot change its group" in result.err
 
 
 @pytest.mark.parametrize("leave", [withheld_by_the_owner, left_by_a_stop])
@@ -103,7 +103,7 @@ def test_it_is_not_renamed(online, leave, options):
     leave(online, "boot-n2")
     result = prune(online, RENAMED, *options)
     assert result.code == 5
-    assert "resource/web-ip may be partly active on n2, so it cannot be replaced" in result.err
+    assert "resource/web-ip may be partly active on n2, so web-address cannot" in result.err
     assert is_specified(online)
 
 
@@ -122,7 +122,9 @@ def test_its_deletion_needs_a_confirmation(online, leave):
         assert result.code == 5
         assert "check that nothing of it runs there" in result.err
     assert is_specified(online)
-    assert prune(online, "", "--yes").code == 0
+    confirmed = online.run("delete", "resource/web-ip", "--yes")
+    assert confirmed.code == 0
+    assert "may be partly active on n2" in confirmed.err
     assert not is_specified(online)
 
 
@@ -136,3 +138,54 @@ def test_it_stays_if_the_stop_for_its_removal_leaves_it_behind(online, replaceme
     assert result.code == 5
     assert "resource/web-ip may be partly active on n2" in result.err
     assert is_specified(online)
+
+
+def test_a_confirmed_deletion_goes_on_after_its_stops(online):
+    async def stop(*_):
+        stopped.append(True)
+        change(online, KEYS.group("web"), Ownership, owner=None)
+
+    stopped, withheld = [], (Withheld(resource="web-ip", spec="", server="n2", boot_id="boot-n2"),)
+    change(online, KEYS.group("web"), Ownership, withheld=withheld)
+    online.monkeypatch.setattr("clusterctl.planning.apply._stop", stop)
+    assert prune(online, "", "--stop", "--yes").code == 0
+    assert stopped
+    assert not is_specified(online)
+
+
+@pytest.mark.parametrize("leave", [withheld_by_the_owner, left_by_a_stop])
+@pytest.mark.parametrize("group", ["web", "db"])
+def test_a_new_resource_beside_it_needs_a_confirmation(online, leave, group):
+    text = RENAMED.replace(".100", ".123").replace("group: web", f"group: {group}")
+    path = online.file("more.yaml", text)
+    leave(online, "boot-n2")
+    result = online.run("apply", "-f", path)
+    assert result.code == 5
+    assert "check that web-address is a different workload" in result.err
+    assert online.run("apply", "-f", path, "--yes").code == 0
+
+
+def test_other_changes_beside_it_need_no_confirmation(online):
+    withheld_by_the_owner(online, "boot-n2")
+    assert online.run("set", "resource/web-ip", "address=10.77.2.123/24").code == 0
+
+
+@pytest.mark.parametrize(("replacement", "code"), [(RENAMED, 5), ("", 0)])
+def test_a_retried_resource_is_renamed_only_with_a_confirmation(online, replacement, code):
+    report_inactive(online, retries=(Retry(resource="web-ip", reason="exit code 1"),))
+    result = prune(online, replacement)
+    assert result.code == code
+    assert ("may be partly active on n1" in result.err) == bool(code)
+    assert prune(online, replacement, "--yes").code == 0
+
+
+def test_a_new_resource_beside_a_retried_one_needs_no_confirmation(online):
+    report_inactive(online, retries=(Retry(resource="web-ip", reason="exit code 1"),))
+    path = online.file("more.yaml", RENAMED.replace(".100", ".123"))
+    assert online.run("apply", "-f", path).code == 0
+
+
+def test_a_server_that_never_started_it_is_not_blamed(online):
+    withheld_by_the_owner(online, "an-earlier-boot")
+    left_by_a_stop(online, "boot-n2")
+    assert prune(online, RENAMED).code == 0

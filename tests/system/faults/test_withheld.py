@@ -78,7 +78,7 @@ def test_a_script_is_renamed_only_after_a_confirmed_deletion(cluster):
     began = leave_job_on_n1(cluster)
     renamed = write(cluster, base=("true", "true"), task=(WORK, CLEAN_UP))
     prune = ("--source", "jobs", "--prune", "--stop", "--yes")
-    assert "cannot be replaced" in cluster.ctl("apply", renamed, *prune, check=False).err
+    assert "task cannot replace it" in cluster.ctl("apply", renamed, *prune, check=False).err
     refused = cluster.ctl("delete", "resource/job", check=False)
     assert "check that nothing of it runs there" in refused.err
     assert marked(cluster) == ["n1"]
