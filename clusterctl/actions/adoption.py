@@ -42,7 +42,8 @@ class Comparison:
         """The gaps that an adoption would leave."""
         survey = self.surveys.get(self.assessment.server)
         found = survey.resources.items() if survey else ()
-        return [f"{name}: {one.warning}" for name, one in found if one.warning]
+        gaps = [f"{name}: {one.warning}" for name, one in found if one.warning]
+        return gaps + [one.text for one in self.assessment.overridden]
 
 
 def require_new_agents(cluster: ClusterState) -> None:

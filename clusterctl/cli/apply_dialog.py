@@ -56,7 +56,12 @@ class ApplyOptions:
 
 _OPTIONS = (
     click.option("--dry-run", is_flag=True, help="Run all checks, but change nothing."),
-    click.option("-y", "--yes", is_flag=True, help="Apply even if a service stops or stays down."),
+    click.option(
+        "-y",
+        "--yes",
+        is_flag=True,
+        help="Apply even if a service stops, stays down or may run twice.",
+    ),
     reason_option("message", "Reason for the change; it is recorded with the revision."),
     click.option(
         "--if-revision",

@@ -17,16 +17,16 @@ SCRIPT = "a-script"
 TARGET = f"resource/{SCRIPT}"
 
 
-async def left_on_n1(cluster: SimCluster, *, stopped_first: bool = False) -> None:
-    await all_up(cluster)
-    await leave_it_on_n1(cluster, stopped_first=stopped_first)
-
-
-async def leave_it_on_n1(cluster: SimCluster, *, stopped_first: bool = False) -> None:
+async def add_broken_script(cluster: SimCluster) -> None:
     cluster.world.cannot_start.add(SCRIPT)
     cluster.world.cannot_stop.add(SCRIPT)
     add(cluster, SCRIPT, "a")
     await asyncio.sleep(10.0)
+
+
+async def left_on_n1(cluster: SimCluster, *, stopped_first: bool = False) -> None:
+    await all_up(cluster)
+    await add_broken_script(cluster)
     if stopped_first:
         cluster.operate(OperationKind.STOP, TARGET)
         await asyncio.sleep(10.0)
@@ -178,8 +178,10 @@ async def corrected_before_the_move(cluster: SimCluster) -> None:
 
 async def started_by_hand(cluster: SimCluster, server: str) -> None:
     await adoption.begin(cluster)
-    await leave_it_on_n1(cluster)
+    await add_broken_script(cluster)
     await ask(cluster, OperationKind.STOP, "group/a")
+    cluster.world.cannot_start.clear()
+    cluster.world.cannot_stop.clear()
     cluster.world.hosts[server].foreign.update(cluster.specs.resources_of("a"))
 
 
@@ -188,6 +190,9 @@ async def adopted_elsewhere(cluster: SimCluster) -> None:
     await adoption.refused(cluster, OperationKind.ADOPT, "may be partly active on n1")
     forced = cluster.operate(OperationKind.ADOPT, "group/a", even_unready=True)
     assert (await adoption.ended(cluster, forced)).phase is OperationPhase.DONE
+    await asyncio.sleep(10.0)
+    assert (ownership(cluster).withheld, ownership(cluster).stopped_resources) == ((), ())
+    assert SCRIPT in cluster.world.hosts["n2"].active
 
 
 async def adopted_where_it_was_left(cluster: SimCluster) -> None:

@@ -29,8 +29,8 @@ _STATES = {True: "running", False: "stopped", None: "unknown"}
 @click.option(
     "--force",
     is_flag=True,
-    help="Take scripts without a status script as started, "
-    "and withheld resources as stopped elsewhere.",
+    help="Take scripts without a status script as started, and adopt even if a resource may be "
+    "partly active on another server.",
 )
 @operation_options
 @click.pass_obj

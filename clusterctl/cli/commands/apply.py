@@ -63,8 +63,9 @@ def command(
     """Apply the specs in the given files and directories, either all or none.
 
     On a terminal, a change that stops a service is shown first and needs confirmation. Without a
-    terminal there is no prompt, and --yes is required if a running group would stay down. --yes is
-    always required if --prune would remove more than half of all objects.
+    terminal there is no prompt, and --yes is required if a running group would stay down, or a
+    service may run twice. --yes is always required if --prune would remove more than half of all
+    objects.
     """
     if check_only:
         context = click.get_current_context()

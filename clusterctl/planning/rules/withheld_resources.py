@@ -53,8 +53,8 @@ def check_withheld(proposal: Proposal, records: StoredRecords) -> list[Hold]:
 
 def _second_instance(name: str, server: str, added: list[str]) -> Hold:
     text = (
-        f"resource/{name} may be partly active on {server}; check that {', '.join(added)} is a "
-        "different workload, or that nothing of it runs there"
+        f"resource/{name} may be partly active on {server}; check that nothing of it runs there, "
+        f"or that it is not the same workload as {', '.join(added)}"
     )
     return Hold(WITHHELD, f"resource/{name} server/{server} {' '.join(added)}", text)
 

@@ -126,7 +126,6 @@ def without_resources(snapshot: Snapshot, keys: Keys, record: Ownership, names: 
 
 def _grant(case: GroupCase, operation: Operation, server: str) -> GroupPlan:
     record = case.record or Ownership(group=case.name, epoch=0, proven={})
-    record = record.model_copy(update={"stopped_resources": (), "withheld": ()})
     # It runs already, so it waits for no other group.
     there = operation.model_copy(update={"to": server, "preempt": True})
     cause = Cause(f"adopted by {operation.who or 'an operator'}")
@@ -136,7 +135,9 @@ def _grant(case: GroupCase, operation: Operation, server: str) -> GroupPlan:
         return GroupPlan(keep_verdict=True)
     found = case.snapshot.specs.resources_of(case.name)
     proven = {name: resource_digest(resource) for name, resource in found.items()}
-    new = write.record.model_copy(update={"adopting": True, "proven": proven})
+    # All of it runs, so nothing may stay stopped, not even what the last release has left.
+    running = {"stopped_resources": (), "withheld": ()}
+    new = write.record.model_copy(update={"adopting": True, "proven": proven, **running})
     return replace(plan, ownership=replace(write, record=new))
 
 

@@ -37,12 +37,14 @@ class Assessment:
 
     `server` is where the group runs. `awaited` are the servers that have not answered yet.
     `managers` is kept apart from the `obstacles`, because a dry run expects another manager.
+    `overridden` are the obstacles that `force` has set aside, and that still need a warning.
     """
 
     server: str = ""
     awaited: tuple[str, ...] = ()
     obstacles: tuple[Advice, ...] = ()
     managers: tuple[Advice, ...] = ()
+    overridden: tuple[Advice, ...] = ()
 
     @property
     def refusal(self) -> Advice | None:
@@ -170,9 +172,12 @@ def assess_adoption(
         for difference in (found.differences if found.runs else ("the resource does not run",))
     ]
     obstacles += () if force else unchecked(snapshot, group, "adopt")
-    obstacles += () if force else _left_elsewhere(snapshot, group, server)
+    left = tuple(_left_elsewhere(snapshot, group, server))
+    obstacles += () if force else left
     obstacles += _would_not_stay(snapshot, group, server)
-    return Assessment(server, obstacles=tuple(obstacles), managers=managers)
+    return Assessment(
+        server, obstacles=tuple(obstacles), managers=managers, overridden=left if force else ()
+    )
 
 
 def _left_elsewhere(snapshot: Snapshot, group: str, server: str) -> Iterator[Advice]:

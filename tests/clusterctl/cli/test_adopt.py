@@ -6,7 +6,7 @@ import json
 import pytest
 
 from reconciler.decide.effective_specs import specs_of
-from reconciler.decide.records import Identity, OperationKind, Ownership, Session
+from reconciler.decide.records import Identity, OperationKind, Ownership, Session, Withheld
 from reconciler.decide.records.readiness import OtherManager, ServerReadiness
 from reconciler.decide.records.surveys import FEATURE, Presence, Survey, Surveys
 from specs.loading.load import load
@@ -61,6 +61,17 @@ def test_a_dry_run_names_each_difference(cluster: FakeCluster) -> None:
     result = cluster.run("adopt", "web", "--dry-run", "-o", "json")
     assert result.code == 5
     assert json.loads(result.out)["obstacles"] == ["web-ip on n2: another prefix"]
+
+
+def test_force_still_warns_of_a_withheld_resource(cluster: FakeCluster) -> None:
+    left = (Withheld(resource="web-ip", spec="", server="n1", boot_id="b"),)
+    beside_keepalived(cluster).put(
+        KEYS.group("web"), Ownership(group="web", epoch=1, withheld=left)
+    )
+    assert cluster.run("adopt", "web", "--dry-run").code == 5
+    forced = cluster.run("adopt", "web", "--dry-run", "--force")
+    assert forced.code == 0
+    assert "warning: web-ip may be partly active on n1" in forced.out
 
 
 def test_a_dry_run_refuses_without_every_server(cluster: FakeCluster) -> None:

@@ -161,7 +161,7 @@ def test_a_new_resource_beside_it_needs_a_confirmation(online, leave, group):
     leave(online, "boot-n2")
     result = online.run("apply", "-f", path)
     assert result.code == 5
-    assert "check that web-address is a different workload" in result.err
+    assert "not the same workload as web-address" in result.err
     assert online.run("apply", "-f", path, "--yes").code == 0
 
 
