@@ -14,7 +14,8 @@ from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import Ref, no_such
 from clusterctl.text.table import clean, table
-from clusterctl.views.cluster_state import read_cluster_state
+from clusterctl.views.cluster_state import read_cluster_state, read_run
+from clusterctl.views.withheld import left_active_on
 
 _STATES = {True: "running", False: "stopped", None: "unknown"}
 
@@ -44,6 +45,8 @@ def command(
     """
     ref = Ref("Group", group)
     if not dry_run:
+        for text in asyncio.run(_overridden(cli, group)) if force else ():
+            click.echo(f"warning: {text}", err=True)
         return act(cli, "adopt", ref, options, force=force)
     found = asyncio.run(_compared(cli, ref, force=force))
     (_print_json if options.output == "json" else _print)(cli, group, found)
@@ -54,6 +57,19 @@ def command(
             following = f"clusterctl describe group/{group}"
         raise Failure(f"refused: {text}", ExitCode.REFUSED, following)
     return ExitCode.DONE
+
+
+async def _overridden(cli: CliContext, group: str) -> list[str]:
+    """Name the withheld resources, because the adoption erases their record."""
+    async with connected(cli) as connection:
+        records = await read_run(connection)
+    owned, release = records.groups.get(group), records.releases.get(group)
+    names = {one.resource for one in owned.withheld} if owned else set()
+    return [
+        f"{name} may be partly active on {server}, which could not stop it"
+        for name in sorted(names.union(release.left if release else ()))
+        if (server := left_active_on(records, group, name))
+    ]
 
 
 async def _compared(cli: CliContext, group: Ref, *, force: bool) -> Comparison:
@@ -88,6 +104,7 @@ def _print_json(_cli: CliContext, group: str, found: Comparison) -> None:
         "group": group,
         "server": found.assessment.server or None,
         "obstacles": [one.text for one in found.assessment.obstacles],
+        "warnings": found.warnings,
         "servers": {name: one.model_dump(exclude={"spec"}) for name, one in found.surveys.items()},
     }
     click.echo(json.dumps(shown))

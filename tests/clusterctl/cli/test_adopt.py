@@ -72,6 +72,11 @@ def test_force_still_warns_of_a_withheld_resource(cluster: FakeCluster) -> None:
     forced = cluster.run("adopt", "web", "--dry-run", "--force")
     assert forced.code == 0
     assert "warning: web-ip may be partly active on n1" in forced.out
+    as_json = cluster.run("adopt", "web", "--dry-run", "--force", "-o", "json")
+    assert "may be partly active on n1" in json.loads(as_json.out)["warnings"][0]
+    real = cluster.run("adopt", "web", "--force", "--no-wait")
+    assert real.code == 0
+    assert "warning: web-ip may be partly active on n1" in real.err
 
 
 def test_a_dry_run_refuses_without_every_server(cluster: FakeCluster) -> None:
