@@ -3,6 +3,7 @@ power. A thin layer over `ClusterUnderTest`; used by `kinds/`."""
 
 import contextlib
 import json
+import math
 import os
 import random
 import signal
@@ -129,6 +130,14 @@ class Bed:
         """How often the server has been switched on."""
         history = self.plan.node_directory(server) / "power-history.jsonl"
         return history.read_text().count('"power": "on"')
+
+    def down_since(self, server: str) -> float:
+        """The monotonic time at which the server's last boot ended; infinite while it runs."""
+        history = self.plan.node_directory(server) / "power-history.jsonl"
+        ended = math.inf
+        for line in map(json.loads, history.read_text().split("\n")[:-1]):
+            ended = math.inf if line["power"] == "on" else min(ended, line["t"])
+        return ended
 
     def all_off(self) -> bool:
         lab = self.plan

@@ -277,9 +277,14 @@ class Campaign:
     def _restore_the_quorum(self) -> None:
         """Without a quorum, nobody can fence and restart the servers that the faults have crashed.
         The operator switches on only as many as a quorum needs, and none that has booted since, so
-        that a quorum that the cluster loses by itself remains a violation."""
+        that a quorum that the cluster loses by itself remains a violation. A server that was off
+        before the first crash counts as down too: its power-on after a fence needs a quorum."""
         bed = self.bed
         down = sorted(name for name, boots in self._left_down.items() if bed.boots(name) == boots)
+        if not down:
+            return
+        crashed_at = min(map(bed.down_since, down))
+        down += [name for name in bed.others(*down) if bed.down_since(name) < crashed_at]
         lacking = bed.majority - (len(bed.servers) - len(down))
         if lacking > 0:
             self._left_down.clear()

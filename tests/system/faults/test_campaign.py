@@ -1,6 +1,7 @@
 """The campaign of real faults: its schedule, its arithmetic, its picture; and one short run."""
 
 import itertools
+import math
 from collections import Counter
 from dataclasses import replace
 from pathlib import Path
@@ -16,6 +17,7 @@ from tests.support.lab.lab_under_test import missing
 from tests.system.faults import campaign, recovery, report, timeline
 from tests.system.faults.__main__ import run
 from tests.system.faults.checks_setup import life, said
+from tests.system.faults.kinds.controllers import with_bmc
 from tests.system.faults.kinds.kind import all_kinds
 from tests.system.faults.schedule import Planned, Round, rounds
 
@@ -176,6 +178,28 @@ def test_the_operators_help_counts_towards_the_deadline(help_s, is_late, monkeyp
     assert ("no quorum" in campaign.Campaign._wait_whole(running, 90.0)) is is_late
 
 
+@pytest.mark.parametrize(
+    ("n1_off_at", "crashed", "switched_on"),
+    [(9.7, {"n2": 1}, ["n2"]), (10.3, {"n2": 1}, []), (math.inf, {"n2": 1}, []), (9.7, {}, [])],
+    ids=["fence-then-crash", "crash-then-fence", "only-a-crash", "no-crash"],
+)
+def test_a_fence_excuses_a_lost_quorum_only_before_the_crash(n1_off_at, crashed, switched_on):
+    found, servers = [], ("n1", "n2", "n3")
+    bed = SimpleNamespace(
+        servers=servers,
+        majority=2,
+        others=lambda *names: [name for name in servers if name not in names],
+        down_since={"n1": n1_off_at, "n2": 10.0, "n3": math.inf}.get,
+        boots=lambda _: 1,
+        boot_id=str,
+        power_on=found.append,
+        last_owners=lambda: {"n3"},
+    )
+    running = SimpleNamespace(bed=bed, _left_down=dict(crashed), _say=str, write=str)
+    campaign.Campaign._restore_the_quorum(running)
+    assert found == switched_on
+
+
 def test_the_report_counts_failed_bypasses_separately() -> None:
     bypasses = [said(99, "barrier_bypassed", status=status) for status in (0, 1, 1)]
     page = report.write(report.About(3, 1, "abc", "make faults", ""), faulty_history() + bypasses)
@@ -220,6 +244,29 @@ def test_the_operator_helps_only_when_crashes_have_cost_the_quorum(tmp_path, mon
     assert "an operator had to switch a server on:\n1." in page
     assert [line.more["status"] for line in told(found, "barrier_bypassed")] == [0]
     assert "bypassed the startup barrier: 1.\nBypasses that failed: 0." in page
+
+
+@pytest.mark.long
+@pytest.mark.faults
+@pytest.mark.integration
+@pytest.mark.skipif(bool(missing()), reason=missing() or "a lab can be made")
+def test_the_operator_helps_after_a_crash_before_a_power_on(tmp_path, monkeypatch) -> None:
+    dead = all_kinds()["bmc-dead"]
+
+    def off_and_crashed(bed, rng):
+        # The dead BMC holds open the quarter of a second between a fence and its power-on.
+        bed.cluster.break_("bmc", "n1", "dead")
+        bed.cluster.break_("power", "n1", "off")
+        fault = dead.inject(bed, rng)
+        return replace(fault, heal=with_bmc(bed, "dead", "n1", fault, fault.blocked).heal)
+
+    monkeypatch.setattr("tests.system.faults.bed.Bed.pick", lambda bed, rng: "n2")
+    kinds = {dead.name: replace(dead, inject=off_and_crashed)}
+    monkeypatch.setattr("tests.system.faults.__main__.all_kinds", lambda: kinds)
+    found = run(tmp_path, 3, [Round(1, (Planned("bmc-dead", 0.0, 6.0, "1"),))], 600.0)
+    (helped,) = told(found, "quorum_restored")
+    assert helped.more["servers"] == ["n2"]
+    assert checks.violations(found) == []
 
 
 @pytest.mark.long
