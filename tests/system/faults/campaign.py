@@ -42,6 +42,7 @@ LOOK_EVERY_S = 0.5
 WELL_LOOKS = 4  # a fence that is late comes within a moment
 READ_TRIES = 10
 BEAT_FRESH_S = 1.0
+POWER_ON_S = 5.0  # the longest from a fence to its power-on; usually about a second
 LOGS = ("agent.log", "etcd.log", "board.log", "enrolment.log", "pulse.log", "runner.log")
 
 Say = Callable[[str], None]
@@ -67,6 +68,7 @@ class Campaign:
         self._clients = [SpecClient(n, cluster.lab.directory, self.write) for n in CLIENTS]
         self._waited_for = ""
         self._left_down: dict[str, int] = {}  # by this round's faults, after so many boots
+        self._targets: set[str] = set()  # of this round's faults
         self._judged = [0, 0]  # where the last two rounds began, in lines
         self._machine: subprocess.Popen[bytes] | None = None
         self._tails: list[tuple[Callable[[str, Tail], object], str, Tail]] = []
@@ -120,6 +122,7 @@ class Campaign:
         self._judged = [self._judged[1], len(self.cluster.whole_history())]
         self.write(note("round_begun", round=planned.number, servers=len(self.bed.servers)))
         self._left_down.clear()
+        self._targets.clear()
         self._do(planned)
         self.write(note("all_healed", round=planned.number))
         healed = time.monotonic()
@@ -181,6 +184,7 @@ class Campaign:
             if fault.blocked:
                 known["blocked"] = fault.blocked
             self.write(replace(began, more={**began.more, **known}))
+            self._targets.update(set(fault.targets) & set(self.bed.servers))
             if fault.stays_down:
                 self._left_down |= {name: self.bed.boots(name) for name in fault.targets}
             if fault.waits:
@@ -277,14 +281,16 @@ class Campaign:
     def _restore_the_quorum(self) -> None:
         """Without a quorum, nobody can fence and restart the servers that the faults have crashed.
         The operator switches on only as many as a quorum needs, and none that has booted since, so
-        that a quorum that the cluster loses by itself remains a violation. A server that was off
-        before the first crash counts as down too: its power-on after a fence needs a quorum."""
+        that a quorum that the cluster loses by itself remains a violation. A fault's target
+        that went off just before the first crash counts as down too: its power-on needs a quorum.
+        """
         bed = self.bed
         down = sorted(name for name, boots in self._left_down.items() if bed.boots(name) == boots)
         if not down:
             return
         crashed_at = min(map(bed.down_since, down))
-        down += [name for name in bed.others(*down) if bed.down_since(name) < crashed_at]
+        others = sorted(self._targets.difference(down))
+        down += [name for name in others if 0 < crashed_at - bed.down_since(name) < POWER_ON_S]
         lacking = bed.majority - (len(bed.servers) - len(down))
         if lacking > 0:
             self._left_down.clear()

@@ -18,7 +18,7 @@ from tests.system.faults import campaign, recovery, report, timeline
 from tests.system.faults.__main__ import run
 from tests.system.faults.checks_setup import life, said
 from tests.system.faults.kinds.controllers import with_bmc
-from tests.system.faults.kinds.kind import all_kinds
+from tests.system.faults.kinds.kind import Fault, all_kinds
 from tests.system.faults.schedule import Planned, Round, rounds
 
 KINDS = list(all_kinds().values())
@@ -179,23 +179,30 @@ def test_the_operators_help_counts_towards_the_deadline(help_s, is_late, monkeyp
 
 
 @pytest.mark.parametrize(
-    ("n1_off_at", "crashed", "switched_on"),
-    [(9.7, {"n2": 1}, ["n2"]), (10.3, {"n2": 1}, []), (math.inf, {"n2": 1}, []), (9.7, {}, [])],
-    ids=["fence-then-crash", "crash-then-fence", "only-a-crash", "no-crash"],
+    ("n1_off_at", "targets", "crashed", "switched_on"),
+    [
+        pytest.param(9.7, {"n1", "n2"}, {"n2": 1}, ["n2"], id="fence-then-crash"),
+        pytest.param(10.3, {"n1", "n2"}, {"n2": 1}, [], id="crash-then-fence"),
+        pytest.param(4.0, {"n1", "n2"}, {"n2": 1}, [], id="late-power-on"),
+        pytest.param(9.7, {"n2"}, {"n2": 1}, [], id="healthy-server-fenced"),
+        pytest.param(math.inf, {"n1", "n2"}, {"n2": 1}, [], id="only-a-crash"),
+        pytest.param(9.7, {"n1"}, {}, [], id="no-crash"),
+    ],
 )
-def test_a_fence_excuses_a_lost_quorum_only_before_the_crash(n1_off_at, crashed, switched_on):
-    found, servers = [], ("n1", "n2", "n3")
+def test_only_a_fence_just_before_a_crash_is_excused(n1_off_at, targets, crashed, switched_on):
+    found = []
     bed = SimpleNamespace(
-        servers=servers,
+        servers=("n1", "n2", "n3"),
         majority=2,
-        others=lambda *names: [name for name in servers if name not in names],
         down_since={"n1": n1_off_at, "n2": 10.0, "n3": math.inf}.get,
         boots=lambda _: 1,
         boot_id=str,
         power_on=found.append,
         last_owners=lambda: {"n3"},
     )
-    running = SimpleNamespace(bed=bed, _left_down=dict(crashed), _say=str, write=str)
+    running = SimpleNamespace(
+        bed=bed, _left_down=dict(crashed), _targets=targets, _say=str, write=str
+    )
     campaign.Campaign._restore_the_quorum(running)
     assert found == switched_on
 
@@ -251,19 +258,19 @@ def test_the_operator_helps_only_when_crashes_have_cost_the_quorum(tmp_path, mon
 @pytest.mark.integration
 @pytest.mark.skipif(bool(missing()), reason=missing() or "a lab can be made")
 def test_the_operator_helps_after_a_crash_before_a_power_on(tmp_path, monkeypatch) -> None:
-    dead = all_kinds()["bmc-dead"]
-
-    def off_and_crashed(bed, rng):
-        # The dead BMC holds open the quarter of a second between a fence and its power-on.
+    def switched_off(bed, _rng):
+        # The dead BMC holds open the moment between a fence and its power-on.
         bed.cluster.break_("bmc", "n1", "dead")
         bed.cluster.break_("power", "n1", "off")
-        fault = dead.inject(bed, rng)
-        return replace(fault, heal=with_bmc(bed, "dead", "n1", fault, fault.blocked).heal)
+        return with_bmc(bed, "dead", "n1", Fault(("n1",), lambda: None), "its BMC is dead")
 
-    monkeypatch.setattr("tests.system.faults.bed.Bed.pick", lambda bed, rng: "n2")
-    kinds = {dead.name: replace(dead, inject=off_and_crashed)}
+    dead = all_kinds()["bmc-dead"]
+    kinds = {dead.name: dead, "off": replace(dead, name="off", inject=switched_off)}
     monkeypatch.setattr("tests.system.faults.__main__.all_kinds", lambda: kinds)
-    found = run(tmp_path, 3, [Round(1, (Planned("bmc-dead", 0.0, 6.0, "1"),))], 600.0)
+    monkeypatch.setattr("tests.system.faults.bed.Bed.pick", lambda bed, rng: "n2")
+    monkeypatch.setattr(campaign, "POWER_ON_S", 600.0)
+    both = Round(1, (Planned("off", 0.0, 6.0, "1"), Planned("bmc-dead", 0.1, 6.0, "2")))
+    found = run(tmp_path, 3, [both], 600.0)
     (helped,) = told(found, "quorum_restored")
     assert helped.more["servers"] == ["n2"]
     assert checks.violations(found) == []
