@@ -46,6 +46,11 @@ def test_the_operator_ends_a_late_power_cut_although_a_wish_waits_for_the_store(
     assert any(line.endswith("power server=n2 on=True by=operator") for line in outcome.trace)
 
 
+def test_the_operator_repeats_a_start_that_a_slow_fence_refused() -> None:
+    """On Python 3.11, the only server for group b is being fenced until 45 s into the calm."""
+    assert run_seed(87336587, 2).violation is None
+
+
 @pytest.mark.long
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("first", range(0, 2000, BATCH))

@@ -5,7 +5,7 @@ import random
 from contextvars import Context
 from dataclasses import replace
 
-from reconciler.decide.records import OperationKind, OperationPhase
+from reconciler.decide.records import FenceIntent, OperationKind, OperationPhase
 from tests.support.simulator import restoring
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.database import GROUP
@@ -135,6 +135,19 @@ def _look_again(cluster: SimCluster) -> None:
             )
         cluster.set_power(name, True, "operator")
     _start_what_was_stopped(cluster)
+    if _is_fencing(cluster):
+        _start_after_the_fence(cluster)
+
+
+def _is_fencing(cluster: SimCluster) -> bool:
+    intent = cluster.world.state.record(cluster.keys.fence_slot)
+    return isinstance(intent, FenceIntent) and not intent.closed
+
+
+def _start_after_the_fence(cluster: SimCluster) -> None:
+    """A start is refused while its only server is being fenced, which can last a minute."""
+    then = _start_after_the_fence if _is_fencing(cluster) else _start_what_was_stopped
+    cluster.loop.call_later(SETTLE_S, then, cluster, context=Context())
 
 
 def _start_what_was_stopped(cluster: SimCluster) -> None:
