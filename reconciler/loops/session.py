@@ -94,13 +94,17 @@ class SessionLoop:
 
     async def _create(self, snapshot: Snapshot) -> None:
         state = self._state
-        if (reason := self._why_no_session(snapshot)) is not None:
+        reason = self._why_no_session(snapshot)
+        is_declared_off = proven_off(snapshot, state.me, state.boot_id)
+        is_fenced = is_declared_off or named_in_slot(snapshot, state.me)
+        state.declines_session = reason is not None or is_fenced
+        if reason is not None:
             self._doubt(reason)
             self._report("no-quorum")
             await state.clock.sleep(state.jitter(RETRY_S))
             return
         self._doubted = ""
-        if named_in_slot(snapshot, state.me) or proven_off(snapshot, state.me, state.boot_id):
+        if is_fenced:
             # This boot is being fenced, or was declared off. Only a new boot or the end of the
             # fence helps.
             self._report("quorum")

@@ -42,6 +42,9 @@ def condition(view: View, memory: Memory) -> tuple[Condition, Advice]:
                 f"that it reaches the client port of the store member on {peer}"
             )
             return Condition.NOT_CURRENT, Advice(text, "clusterctl doctor")
+        if view.now - view.read_only_at <= view.timing.dead_man:
+            text = f"{me} can read the store, but may not create a session in it"
+            return Condition.NOT_CURRENT, Advice(text, "")
         text = f"{peer} sends heartbeats, but the store has no quorum; check its member and agent"
         return Condition.NO_QUORUM, Advice(text, f"clusterctl fence {peer}")
     if memory.armed:

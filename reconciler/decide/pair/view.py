@@ -127,6 +127,7 @@ class View:
     attempts: Attempts = field(default_factory=Attempts)
     asleep: bool = False  # the holder has told its spare to stop
     store_at: float = NEVER
+    read_only_at: float = NEVER  # when it last read the store, if it may not create a session
     quiet_since: float = NEVER
     heard_since: float = NEVER
     read_off_at: float = NEVER

@@ -392,6 +392,14 @@ def test_a_server_that_cannot_compare_histories_is_not_told_to_fence_its_peer() 
     assert advice.next_command == "clusterctl doctor"
 
 
+def test_a_server_that_declines_a_session_blames_its_peer_only_if_it_cannot_read() -> None:
+    view = calm(store_at=NOW - 60.0, read_only_at=NOW - 1.0)
+    found, advice = condition(view, memory())
+    assert (found, advice.next_command) == (Condition.NOT_CURRENT, "")
+    found, advice = condition(replace(view, read_only_at=NOW - 30.0), memory())
+    assert (found, advice.next_command) == (Condition.NO_QUORUM, "clusterctl fence n2")
+
+
 def test_orders_from_long_before_the_silence_allow_no_automatic_fence() -> None:
     """Maintenance mode may have begun while this server's agent was down or hung."""
     restarted = alone(records=None, peers=silent(proven_at=NOW - 6))

@@ -1,0 +1,66 @@
+"""A server that may not create a session does not blame its peer for a lost quorum."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from reconciler.decide.pair.files import Condition
+from reconciler.decide.records import OperationKind
+from tests.simulation.pairs.setup import (
+    PAIR,
+    both_armed,
+    condition,
+    count,
+    has_the_store,
+    protected,
+)
+from tests.support.simulator import restoring
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import play, until
+from tests.support.simulator.scenarios import ask
+
+
+def give_the_store_an_identity(cluster: SimCluster) -> None:
+    state, key = cluster.world.state, cluster.keys.spare
+    state.store_id = restoring.FIRST
+    cluster.store(key, state.record(key).model_copy(update={"store_id": state.store_id}).to_bytes())
+
+
+async def boots_during_a_slow_fence(cluster: SimCluster) -> None:
+    """n1 still has the spare vote, and the BMC of n2 dies after the power-off command."""
+    host = cluster.world.hosts["n2"]
+    cluster.set_power("n2", False)
+    await has_the_store(cluster, "n1")
+    cluster.set_power("n2", True)
+    await until(cluster, lambda: count(cluster, "n2 session_created") > 1, "n2 is back")
+    host.bmc, before = "slow", count(cluster, "power_command")
+    cluster.freeze("n2")
+    await until(cluster, lambda: count(cluster, "power_command") > before, "the command")
+    host.bmc = "dead"
+    await until(cluster, lambda: not host.powered, "n2 is off")
+    cluster.set_power("n2", True)
+
+
+async def restarts_its_agent_on_a_full_disk(cluster: SimCluster) -> None:
+    """The agent cannot save the store's identity and revision."""
+    cluster.world.hosts["n2"].disk["full"] = True
+    await ask(cluster, OperationKind.MOVE, "group/b", "n2")
+    cluster.crash_agent("n2")
+    await until(cluster, lambda: count(cluster, "n2 store_doubted") > 0, "n2 reports the disk")
+
+
+@pytest.mark.parametrize("cause", [boots_during_a_slow_fence, restarts_its_agent_on_a_full_disk])
+def test_it_does_not_advise_fencing_its_peer(cause):
+    async def story(cluster: SimCluster) -> None:
+        give_the_store_an_identity(cluster)
+        await both_armed(cluster, all_on="n1")
+        await cause(cluster)
+        await asyncio.sleep(30.0)
+        assert not count(cluster, "clusterctl fence n1")
+        assert condition(cluster, "n2") is Condition.NOT_CURRENT
+        host = cluster.world.hosts["n2"]
+        host.bmc, host.disk["full"] = "ok", False
+        await protected(cluster, 120.0)
+
+    assert play(1, story, 2, replace(PAIR, fence_s=60.0)).violation is None
