@@ -199,7 +199,7 @@ class PairLoop:
             attempts=self._fence.attempts,
             asleep=self._holder is not None and self._spare.is_asleep(),
             store_at=state.proof_at,
-            read_only_at=state.cache.fresh_at if state.declines_session else NEVER,
+            read_only_at=state.read_only_at,
             quiet_since=max(self._probes.quiet_since, state.stood_still_at),
             heard_since=self._probes.heard_since,
             read_off_at=state.read_off_at.get(memory.peer if memory else "", NEVER),

@@ -97,7 +97,8 @@ class SessionLoop:
         reason = self._why_no_session(snapshot)
         is_declared_off = proven_off(snapshot, state.me, state.boot_id)
         is_fenced = is_declared_off or named_in_slot(snapshot, state.me)
-        state.declines_session = reason is not None or is_fenced
+        if reason is not None or is_fenced:
+            state.read_only_at = snapshot.fresh_at
         if reason is not None:
             self._doubt(reason)
             self._report("no-quorum")

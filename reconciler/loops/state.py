@@ -98,7 +98,7 @@ class AgentState:
         self.saved_specs: Specs | None = None  # see `fence_specs`
         self.pair_standing = PairStanding()
         self.own_session: OwnSession | None = None
-        self.declines_session = False  # it does not ask the store, so `proof_at` says nothing
+        self.read_only_at = float("-inf")  # its last read of the store while it declined a session
         self.started_at = clock.now()
         self.proof_at = clock.now()
         self._looked_at = clock.now()

@@ -4,6 +4,7 @@ Replay a seed that fails with `python -m tests.simulation --seed N --trace`, mak
 `--shrink`.
 """
 
+import sys
 from concurrent.futures import ProcessPoolExecutor
 
 import pytest
@@ -48,7 +49,10 @@ def test_the_operator_ends_a_late_power_cut_although_a_wish_waits_for_the_store(
 
 def test_the_operator_repeats_a_start_that_a_slow_fence_refused() -> None:
     """On Python 3.11, the only server for group b is being fenced until 45 s into the calm."""
-    assert run_seed(87336587, 2).violation is None
+    outcome = run_seed(87336587, 2)
+    assert outcome.violation is None
+    if sys.version_info[:2] == (3, 11):
+        assert sum("group b (n2: being fenced" in line for line in outcome.trace) == 2
 
 
 @pytest.mark.long

@@ -16,7 +16,8 @@ def condition(view: View, memory: Memory) -> tuple[Condition, Advice]:
         if view.spare_problem:
             text = f"{me} cannot start the spare member: {view.spare_problem}"
             return Condition.NO_SPARE, Advice(text, "clusterctl doctor")
-        if view.now - max(view.store_at, view.took_at) > view.timing.dead_man:
+        is_overdue = view.now - max(view.store_at, view.took_at) > view.timing.dead_man
+        if is_overdue and not view.only_reads_store:
             text = f"{me} has the spare vote, but its member and the spare form no quorum"
             command = "systemctl status clusterctl-etcd clusterctl-spare"
             return Condition.NO_QUORUM, Advice(text, command)
@@ -42,9 +43,9 @@ def condition(view: View, memory: Memory) -> tuple[Condition, Advice]:
                 f"that it reaches the client port of the store member on {peer}"
             )
             return Condition.NOT_CURRENT, Advice(text, "clusterctl doctor")
-        if view.now - view.read_only_at <= view.timing.dead_man:
+        if view.only_reads_store:
             text = f"{me} can read the store, but may not create a session in it"
-            return Condition.NOT_CURRENT, Advice(text, "")
+            return Condition.WAITING, Advice(text, "")
         text = f"{peer} sends heartbeats, but the store has no quorum; check its member and agent"
         return Condition.NO_QUORUM, Advice(text, f"clusterctl fence {peer}")
     if memory.armed:
@@ -67,7 +68,8 @@ def condition_after_boot(
 def _without_peer(view: View, memory: Memory) -> tuple[Condition, Advice]:
     peer, attempts = memory.peer, view.attempts
     if (doubt := _lasting_doubt(view, peer)) and not attempts.running:
-        advice = Advice(doubt, f"clusterctl fence {peer}")
+        command = "clusterctl doctor" if view.only_reads_store else f"clusterctl fence {peer}"
+        advice = Advice(doubt, command)
         return shot.why_unable(view, memory) or (Condition.NO_QUORUM, advice)
     if view.now < shot.due_at(view) and not attempts.running and not attempts.failed:
         return Condition.WAITING, Advice(f"{peer} is silent, which may be a short stall", "")

@@ -127,7 +127,7 @@ class View:
     attempts: Attempts = field(default_factory=Attempts)
     asleep: bool = False  # the holder has told its spare to stop
     store_at: float = NEVER
-    read_only_at: float = NEVER  # when it last read the store, if it may not create a session
+    read_only_at: float = NEVER  # its last read of the store while it declined a session
     quiet_since: float = NEVER
     heard_since: float = NEVER
     read_off_at: float = NEVER
@@ -182,6 +182,11 @@ class View:
     def has_store(self) -> bool:
         """Whether the store has a quorum, as far as this server can tell."""
         return self.now - self.store_at <= self.timing.stale_after
+
+    @property
+    def only_reads_store(self) -> bool:
+        """Whether `store_at` is old only because this server has not asked for a session."""
+        return self.now - self.read_only_at <= self.timing.dead_man
 
     @property
     def spare_problem(self) -> str:

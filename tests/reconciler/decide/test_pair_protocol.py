@@ -365,7 +365,9 @@ def test_a_server_whose_own_member_is_down_is_not_told_to_fence_its_peer() -> No
 def test_a_holder_without_a_quorum_says_so() -> None:
     view = holding(store_at=NOW - 60.0, took_at=NOW - 1.0)
     assert condition(view, memory())[0] is Condition.HOLDING
-    assert condition(replace(view, took_at=NOW - 30.0), memory())[0] is Condition.NO_QUORUM
+    view = replace(view, took_at=NOW - 30.0)
+    assert condition(view, memory())[0] is Condition.NO_QUORUM
+    assert condition(replace(view, read_only_at=NOW), memory())[0] is Condition.HOLDING
 
 
 @pytest.mark.parametrize(
@@ -383,6 +385,8 @@ def test_a_silent_peer_that_will_not_be_fenced_is_reported(doubt: dict[str, Any]
     found, advice = condition(view, memory())
     assert (found, advice.next_command) == (Condition.NO_QUORUM, "clusterctl fence n2")
     assert condition(view, memory(armed=False))[0] is Condition.NOT_CURRENT
+    _, advice = condition(replace(view, read_only_at=NOW), memory())
+    assert advice.next_command == "clusterctl doctor"
 
 
 def test_a_server_that_cannot_compare_histories_is_not_told_to_fence_its_peer() -> None:
@@ -395,7 +399,7 @@ def test_a_server_that_cannot_compare_histories_is_not_told_to_fence_its_peer() 
 def test_a_server_that_declines_a_session_blames_its_peer_only_if_it_cannot_read() -> None:
     view = calm(store_at=NOW - 60.0, read_only_at=NOW - 1.0)
     found, advice = condition(view, memory())
-    assert (found, advice.next_command) == (Condition.NOT_CURRENT, "")
+    assert (found, advice.next_command) == (Condition.WAITING, "")
     found, advice = condition(replace(view, read_only_at=NOW - 30.0), memory())
     assert (found, advice.next_command) == (Condition.NO_QUORUM, "clusterctl fence n2")
 

@@ -57,10 +57,10 @@ def test_it_does_not_advise_fencing_its_peer(cause):
         await both_armed(cluster, all_on="n1")
         await cause(cluster)
         await asyncio.sleep(30.0)
-        assert not count(cluster, "clusterctl fence n1")
-        assert condition(cluster, "n2") is Condition.NOT_CURRENT
+        assert condition(cluster, "n2") is Condition.WAITING
         host = cluster.world.hosts["n2"]
         host.bmc, host.disk["full"] = "ok", False
         await protected(cluster, 120.0)
+        assert not count(cluster, "clusterctl fence n1")
 
     assert play(1, story, 2, replace(PAIR, fence_s=60.0)).violation is None

@@ -146,18 +146,22 @@ def _is_fencing(cluster: SimCluster) -> bool:
 
 def _start_after_the_fence(cluster: SimCluster) -> None:
     """A start is refused while its only server is being fenced, which can last a minute."""
-    then = _start_after_the_fence if _is_fencing(cluster) else _start_what_was_stopped
+    then = _start_after_the_fence if _is_fencing(cluster) else _start_stopped_groups
     cluster.loop.call_later(SETTLE_S, then, cluster, context=Context())
 
 
 def _start_what_was_stopped(cluster: SimCluster) -> None:
     """What an operator stopped waits for an operator. Everything else must come by itself: nobody
     clears failures here."""
+    _start_stopped_groups(cluster)
+    if restoring.awaits_choice(cluster):
+        _choose_primary(cluster)
+
+
+def _start_stopped_groups(cluster: SimCluster) -> None:
     for group in cluster.groups:
         if cluster.is_stopped(group):
             cluster.operate(OperationKind.START, f"group/{group}")
-    if restoring.awaits_choice(cluster):
-        _choose_primary(cluster)
 
 
 def _choose_primary(cluster: SimCluster) -> None:
