@@ -94,21 +94,8 @@ class SessionLoop:
 
     async def _create(self, snapshot: Snapshot) -> None:
         state = self._state
-        reason = self._why_no_session(snapshot)
-        is_declared_off = proven_off(snapshot, state.me, state.boot_id)
-        is_fenced = is_declared_off or named_in_slot(snapshot, state.me)
-        if reason is not None or is_fenced:
+        if self._declines(snapshot):
             state.read_only_at = snapshot.fresh_at
-        if reason is not None:
-            self._doubt(reason)
-            self._report("no-quorum")
-            await state.clock.sleep(state.jitter(RETRY_S))
-            return
-        self._doubted = ""
-        if is_fenced:
-            # This boot is being fenced, or was declared off. Only a new boot or the end of the
-            # fence helps.
-            self._report("quorum")
             await state.clock.sleep(state.jitter(RETRY_S))
             return
         age_s = state.clock.now() - state.started_at
@@ -166,6 +153,21 @@ class SessionLoop:
         state.events.emit("session_created", incarnation=incarnation, boot_id=state.boot_id)
         self._report("quorum")
         state.wake()
+
+    def _declines(self, snapshot: Snapshot) -> bool:
+        """Return whether this server must not ask for a session now. If so, report its state."""
+        state = self._state
+        if (reason := self._why_no_session(snapshot)) is not None:
+            self._doubt(reason)
+            self._report("no-quorum")
+            return True
+        self._doubted = ""
+        if named_in_slot(snapshot, state.me) or proven_off(snapshot, state.me, state.boot_id):
+            # This boot is being fenced, or was declared off. Only a new boot or the end of the
+            # fence helps.
+            self._report("quorum")
+            return True
+        return False
 
     def _compares(self, snapshot: Snapshot) -> tuple[Unchanged, ...]:
         keys, me = self._state.keys, self._state.me
