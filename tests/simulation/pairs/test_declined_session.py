@@ -1,6 +1,5 @@
 """A server that may not create a session does not blame its peer for a lost quorum."""
 
-import asyncio
 from dataclasses import replace
 
 import pytest
@@ -17,7 +16,7 @@ from tests.simulation.pairs.setup import (
 )
 from tests.support.simulator import restoring
 from tests.support.simulator.cluster import SimCluster
-from tests.support.simulator.play import play, until
+from tests.support.simulator.play import never, play, until
 from tests.support.simulator.scenarios import ask
 
 
@@ -56,7 +55,7 @@ def test_it_does_not_advise_fencing_its_peer(cause):
         give_the_store_an_identity(cluster)
         await both_armed(cluster, all_on="n1")
         await cause(cluster)
-        await asyncio.sleep(30.0)
+        await never(cluster, lambda: count(cluster, "clusterctl fence n1") > 0, "the advice", 30.0)
         assert condition(cluster, "n2") is Condition.WAITING
         host = cluster.world.hosts["n2"]
         host.bmc, host.disk["full"] = "ok", False
