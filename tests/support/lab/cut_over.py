@@ -103,7 +103,10 @@ class Site:
     def answers(self, until: str) -> set[str]:
         """Wait for new answers from a server, and return all results since the last call."""
         before = len(self._visits())
-        eventually(lambda: self._visits()[before:][-10:] == [until] * 10, until, WAIT_S)
+        try:
+            eventually(lambda: self._visits()[before:][-10:] == [until] * 10, until, WAIT_S)
+        except AssertionError as error:
+            raise AssertionError(f"{error}; the last visits: {self._visits()[-3:]}") from None
         visits = self._visits()
         new, self._read = visits[self._read :], len(visits)
         return set(new)

@@ -64,6 +64,7 @@ CONFIGURATION = f"""<configuration>
 </op_defaults>
 </configuration>"""
 MAINTENANCE = "crm_attribute --name maintenance-mode --update"
+BOTH_ONLINE = "crm_mon -1 | grep -F 'Online: [ n1 n2 ]'"
 IDLE = "crm_resource --wait --timeout=10s"
 
 
@@ -87,7 +88,7 @@ def shared_disk(site: Site) -> str:
 def start_pacemaker(site: Site) -> None:
     for server in SERVERS:
         site.shell(server, "systemctl start --no-block corosync pacemaker")
-    site.until("n1", "crm_mon -1 | grep -F 'Online: [ n1 n2 ]'")
+    site.until("n1", BOTH_ONLINE)
 
 
 def install_pacemaker(site: Site) -> None:
@@ -98,7 +99,10 @@ def install_pacemaker(site: Site) -> None:
     for server in SERVERS:
         site.write(server, "/etc/corosync/corosync.conf", text)
         site.shell(server, "systemctl enable --now --no-block corosync pacemaker")
+    site.until("n1", BOTH_ONLINE)  # a change during the first election may never reach the winner
     site.until("n1", "cibadmin --modify --scope configuration --xml-file /srv/new.xml")
+    # Unlike the visitor's errors, Pacemaker's status says why the site did not start.
+    site.until("n1", "crm_mon -1rf; crm_mon -1 | grep 'p_Nginx.*Started n2'")
     site.answers(until="n2")
     site.until("n1", IDLE)
 
