@@ -37,7 +37,8 @@ class LocalPair:
 
     @property
     def text(self) -> str:
-        if self.condition == Condition.FORKED:
+        store_answers = self.report is not None and self.report.store_answers
+        if self.condition == Condition.FORKED or store_answers:
             return self.advice.text
         return f"the store has no quorum: {self.advice.text}"
 

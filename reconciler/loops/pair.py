@@ -200,6 +200,7 @@ class PairLoop:
             asleep=self._holder is not None and self._spare.is_asleep(),
             store_at=state.proof_at,
             read_only_at=state.read_only_at,
+            store_full_at=state.store_full_at,
             quiet_since=max(self._probes.quiet_since, state.stood_still_at),
             heard_since=self._probes.heard_since,
             read_off_at=state.read_off_at.get(memory.peer if memory else "", NEVER),
@@ -271,6 +272,7 @@ class PairLoop:
             next_command=advice.next_command,
             reply=self._fence.reply,
             has_store=view.has_store,
+            store_answers=view.only_reads_store or view.finds_store_full,
             until=report_until(view.now),
         )
 

@@ -40,6 +40,7 @@ from reconciler.ports.store import (
     LeaseLost,
     Put,
     StoreError,
+    StoreFull,
     Transaction,
     Unchanged,
 )
@@ -79,6 +80,8 @@ class SessionLoop:
             except LeaseLost as error:
                 self._lost(str(error))
             except StoreError as error:
+                if isinstance(error, StoreFull):
+                    state.store_full_at = state.clock.now()
                 state.events.emit("session_renewal_failed", error=str(error))
                 self._report("no-quorum")
                 await state.clock.sleep(state.jitter(RETRY_S))

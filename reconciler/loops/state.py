@@ -99,6 +99,7 @@ class AgentState:
         self.pair_standing = PairStanding()
         self.own_session: OwnSession | None = None
         self.read_only_at = float("-inf")  # its last read of the store while it declined a session
+        self.store_full_at = float("-inf")  # when a full store last refused its session
         self.started_at = clock.now()
         self.proof_at = clock.now()
         self._looked_at = clock.now()

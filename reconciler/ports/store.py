@@ -30,6 +30,10 @@ class NoLeader(Unavailable):
     """The etcd member that answered has no leader."""
 
 
+class StoreFull(Unavailable):
+    """The store refused a write or a new lease, because its space is used up."""
+
+
 class Denied(StoreError):
     """The store rejected the client's certificate, role or login."""
 

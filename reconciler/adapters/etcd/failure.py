@@ -9,6 +9,7 @@ from reconciler.ports.store import (
     LeaseLost,
     NoLeader,
     StoreError,
+    StoreFull,
     Unavailable,
 )
 
@@ -79,7 +80,7 @@ def store_error(failures: list[AttemptFailed], what: str) -> StoreError:
         Kind.COMPACTED: Compacted,
         Kind.LEASE_LOST: LeaseLost,
         Kind.REFUSED: StoreError,
-        Kind.FULL: Unavailable,
+        Kind.FULL: StoreFull,
     }
     if last.kind in finals:
         return finals[last.kind](text)

@@ -12,6 +12,9 @@ def condition(view: View, memory: Memory) -> tuple[Condition, Advice]:
     me, peer = view.me, memory.peer
     if view.fork is not None:
         return Condition.FORKED, shot.fork_advice(view.fork.evidence, peer)
+    if view.finds_store_full and (view.hears_peer or view.holder is not None):
+        text = f"the store is full, so {me} cannot create a session in it"
+        return Condition.NO_QUORUM, Advice(text, "clusterctl store repair")
     if view.holder is not None:
         if view.spare_problem:
             text = f"{me} cannot start the spare member: {view.spare_problem}"

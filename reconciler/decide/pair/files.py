@@ -160,6 +160,7 @@ class Report(Record):
     next_command: str = ""
     reply: Reply | None = None
     has_store: bool = False
+    store_answers: bool = False  # although the agent has no session
     until: float = 0.0
 
     def is_fresh(self, now: float) -> bool:

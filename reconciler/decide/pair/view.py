@@ -128,6 +128,7 @@ class View:
     asleep: bool = False  # the holder has told its spare to stop
     store_at: float = NEVER
     read_only_at: float = NEVER  # its last read of the store while it declined a session
+    store_full_at: float = NEVER  # when a full store last refused its session
     quiet_since: float = NEVER
     heard_since: float = NEVER
     read_off_at: float = NEVER
@@ -187,6 +188,12 @@ class View:
     def only_reads_store(self) -> bool:
         """Whether `store_at` is old only because this server has not asked for a session."""
         return self.now - self.read_only_at <= self.timing.dead_man
+
+    @property
+    def finds_store_full(self) -> bool:
+        """Whether this server has no session only because the store accepts no writes."""
+        is_recent = self.now - self.store_full_at <= self.timing.dead_man
+        return is_recent and self.store_full_at > self.store_at
 
     @property
     def spare_problem(self) -> str:

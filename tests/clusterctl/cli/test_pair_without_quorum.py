@@ -100,6 +100,11 @@ def test_the_agents_report_is_shown(n1: Survivor, command: tuple[str], error: Ex
     ]
 
 
+def test_a_store_that_answers_the_agent_is_not_said_to_lack_a_quorum(n1: Survivor) -> None:
+    n1.publish(store_answers=True, text="the store is full", next_command="clusterctl store repair")
+    assert n1.run("status").err == "the store is full\nnext: clusterctl store repair\n"
+
+
 def test_json_keeps_its_fields_and_the_check_is_critical(n1: Survivor) -> None:
     result, check = n1.run("status", "-o", "json"), n1.run("status", "--check")
     shown = json.loads(result.out)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from reconciler.ports.store import Put, StoreError, Transaction
+from reconciler.ports.store import Put, StoreFull, Transaction
 from tests.clusterctl.cli.real_store_setup import clusterctl, context
 from tests.support.cli.fixtures import SPECS
 from tests.support.lab.etcd_cluster import EtcdCluster, find_program
@@ -42,8 +42,8 @@ async def write(cluster: EtcdCluster, times: int) -> bool:
         for number in range(times):
             value = bytes([number % 256]) * 1_000_000
             await store.commit(Transaction((), (Put(KEY, value),)), timeout_s=5.0)
-    except StoreError as error:
-        return "space exceeded" not in str(error)
+    except StoreFull:
+        return False
     finally:
         await store.close()
     return True

@@ -404,6 +404,14 @@ def test_a_server_that_declines_a_session_blames_its_peer_only_if_it_cannot_read
     assert (found, advice.next_command) == (Condition.NO_QUORUM, "clusterctl fence n2")
 
 
+def test_a_full_store_is_named_only_while_it_refuses_the_session() -> None:
+    view = calm(store_at=NOW - 60.0, store_full_at=NOW - 1.0)
+    assert condition(view, memory())[1].next_command == "clusterctl store repair"
+    assert condition(replace(view, store_at=NOW), memory())[0] is Condition.ARMED
+    _, advice = condition(replace(view, store_full_at=NOW - 30.0), memory())
+    assert advice.next_command == "clusterctl fence n2"
+
+
 def test_orders_from_long_before_the_silence_allow_no_automatic_fence() -> None:
     """Maintenance mode may have begun while this server's agent was down or hung."""
     restarted = alone(records=None, peers=silent(proven_at=NOW - 6))

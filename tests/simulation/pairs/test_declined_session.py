@@ -6,6 +6,7 @@ import pytest
 
 from reconciler.decide.pair.files import Condition
 from reconciler.decide.records import OperationKind
+from reconciler.ports.store import StoreFull
 from tests.simulation.pairs.setup import (
     PAIR,
     both_armed,
@@ -14,10 +15,12 @@ from tests.simulation.pairs.setup import (
     has_the_store,
     protected,
 )
+from tests.support.memory_store import Fate
 from tests.support.simulator import restoring
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.play import never, play, until
 from tests.support.simulator.scenarios import ask
+from tests.support.simulator.store import ClientFaults
 
 
 def give_the_store_an_identity(cluster: SimCluster) -> None:
@@ -63,3 +66,27 @@ def test_it_does_not_advise_fencing_its_peer(cause):
         assert not count(cluster, "clusterctl fence n1")
 
     assert play(1, story, 2, replace(PAIR, fence_s=60.0)).violation is None
+
+
+@pytest.mark.parametrize("restarted", [("n1",), ("n2",), ("n1", "n2")])
+def test_a_full_store_is_named_instead_of_the_peer(monkeypatch, restarted):
+    usual = ClientFaults.fate
+
+    def full(faults, operation, key):
+        if operation in ("grant", "commit"):
+            return Fate(request_s=0.001, error=StoreFull("database space exceeded"))
+        return usual(faults, operation, key)
+
+    async def story(cluster: SimCluster) -> None:
+        await both_armed(cluster, all_on="n1")
+        with monkeypatch.context() as patch:
+            patch.setattr(ClientFaults, "fate", full)
+            for server in restarted:
+                cluster.crash_agent(server)
+            await never(cluster, lambda: count(cluster, "clusterctl fence") > 0, "the advice", 60.0)
+            assert count(cluster, "clusterctl store repair") == len(restarted)
+        await protected(cluster, 120.0)
+        assert not count(cluster, "clusterctl fence")
+        assert not count(cluster, "power_command")
+
+    assert play(1, story, 2, PAIR).violation is None

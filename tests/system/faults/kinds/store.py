@@ -1,26 +1,15 @@
 """The store: members away, quorum lost and back, history compacted, no space left."""
 
 import contextlib
-import json
 import random
 import signal
 import subprocess
-import sys
 
+from tests.support.lab.store_alarm import raise_no_space
 from tests.system.faults.bed import TTL_S, Bed
 from tests.system.faults.kinds.kind import Fault, kind
 
 DISARM_ATTEMPTS = 4
-# What etcd does when its quota is used up: no write is accepted until the alarm is disarmed.
-RAISE_ALARM = """
-import sys, grpc
-endpoint, ca, cert, key, request = sys.argv[1:]
-read = lambda path: open(path, "rb").read()
-keys = grpc.ssl_channel_credentials(read(ca), read(key), read(cert))
-with grpc.secure_channel(endpoint, keys) as channel:
-    call = channel.unary_unary("/etcdserverpb.Maintenance/Alarm")
-    call(bytes.fromhex(request), timeout=5)
-"""
 
 
 def _away(bed: Bed, servers: list[str], blocked: str = "") -> Fault:
@@ -82,14 +71,7 @@ def compacted(bed: Bed, rng: random.Random) -> Fault:
 
 @kind("no-space", "the store refuses every write: its quota is used up", (2.0, 20.0))
 def no_space(bed: Bed, rng: random.Random) -> Fault:
-    members = json.loads(bed.etcdctl("member", "list", "-w", "json"))["members"]
-    raised = bytes([0x08, 1, 0x10, *_varint(int(members[0]["ID"])), 0x18, 1])
-    found = bed.cluster.lab.directory / "secrets/pki"
-    keys = [str(found / name) for name in ("ca.crt", "admin.crt", "admin.key")]
-    endpoint = f"{bed.plan.servers[0].addresses['private']}:2379"
-    argv = [sys.executable, "-c", RAISE_ALARM, endpoint, *keys, raised.hex()]
-    done = subprocess.run(argv, capture_output=True, text=True, timeout=20, check=False)
-    assert not done.returncode, done.stderr.strip().splitlines()[-1]
+    raise_no_space(bed.cluster.lab)
 
     def heal() -> None:
         for _ in range(DISARM_ATTEMPTS - 1):  # members that were away need an election
@@ -99,11 +81,3 @@ def no_space(bed: Bed, rng: random.Random) -> Fault:
         bed.etcdctl("alarm", "disarm")
 
     return Fault(bed.servers, heal, "", "the store takes no writes", needs_store=True)
-
-
-def _varint(number: int) -> list[int]:
-    found = []
-    while number > 0x7F:
-        found.append(number & 0x7F | 0x80)
-        number >>= 7
-    return [*found, number]
