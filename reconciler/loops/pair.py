@@ -233,9 +233,9 @@ class PairLoop:
         if report == self._report:
             return
         before, self._report = self._report, report
-        # Some conditions need an operator only after they have lasted for a while.
-        told_of = before.condition if before and before.next_command else None
-        is_new = report and report.condition is not told_of
+        # A condition may need an operator only after a while, or need another command later.
+        told_of = (before.condition, before.next_command) if before else None
+        is_new = report and (report.condition, report.next_command) != told_of
         if report and is_new and report.next_command and report.condition is not Condition.FORKED:
             self._alert(report.peer, Advice(report.text, report.next_command))
         with suppress(OSError):  # commands then say that the agent does not answer

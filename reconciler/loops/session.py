@@ -80,7 +80,7 @@ class SessionLoop:
             except LeaseLost as error:
                 self._lost(str(error))
             except StoreError as error:
-                if isinstance(error, StoreFull):
+                if isinstance(error, StoreFull) and state.own_session is None:
                     state.store_full_at = state.clock.now()
                 state.events.emit("session_renewal_failed", error=str(error))
                 self._report("no-quorum")

@@ -4,7 +4,8 @@ Error tree:
 
     StoreError
     ├── Unavailable     nothing answered in time; nothing is known to have happened
-    │   └── NoLeader    a member answered, but it has no leader
+    │   ├── NoLeader    a member answered, but it has no leader
+    │   └── StoreFull   a member answered, but the store accepts no writes
     ├── Denied          certificate, role or authentication refused
     ├── Compacted       the asked revision is gone: list again
     ├── LeaseLost       the lease is not there any more (TTL 0)

@@ -13,8 +13,7 @@ def condition(view: View, memory: Memory) -> tuple[Condition, Advice]:
     if view.fork is not None:
         return Condition.FORKED, shot.fork_advice(view.fork.evidence, peer)
     if view.finds_store_full and (view.hears_peer or view.holder is not None):
-        text = f"the store is full, so {me} cannot create a session in it"
-        return Condition.NO_QUORUM, Advice(text, "clusterctl store repair")
+        return Condition.NO_QUORUM, _full_store_advice(view, memory)
     if view.holder is not None:
         if view.spare_problem:
             text = f"{me} cannot start the spare member: {view.spare_problem}"
@@ -66,6 +65,17 @@ def condition_after_boot(
         text = f"{me} has the spare vote, and waits for its store member and the spare to start"
         return Condition.HOLDING, Advice(text, "systemctl status clusterctl-etcd clusterctl-spare")
     return Condition.NOT_CURRENT, shot.not_current_advice(me, peer)
+
+
+def _full_store_advice(view: View, memory: Memory) -> Advice:
+    """Say how to repair the store. That needs both servers, and must run beside an awake spare."""
+    me, peer = view.me, memory.peer
+    text = f"the store is full, so {me} cannot create a session in it"
+    if not view.hears_peer:
+        return Advice(text, f"start {peer}, then: clusterctl store repair")
+    if memory.yielded:
+        return Advice(text, f"on {peer}: clusterctl store repair")
+    return Advice(text, "clusterctl store repair")
 
 
 def _without_peer(view: View, memory: Memory) -> tuple[Condition, Advice]:

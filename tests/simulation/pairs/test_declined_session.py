@@ -15,9 +15,9 @@ from tests.simulation.pairs.setup import (
     has_the_store,
     protected,
 )
-from tests.support.memory_store import Fate
 from tests.support.simulator import restoring
 from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.pair.faults import kill_member
 from tests.support.simulator.play import never, play, until
 from tests.support.simulator.scenarios import ask
 from tests.support.simulator.store import ClientFaults
@@ -68,25 +68,46 @@ def test_it_does_not_advise_fencing_its_peer(cause):
     assert play(1, story, 2, replace(PAIR, fence_s=60.0)).violation is None
 
 
-@pytest.mark.parametrize("restarted", [("n1",), ("n2",), ("n1", "n2")])
-def test_a_full_store_is_named_instead_of_the_peer(monkeypatch, restarted):
+def fill_the_store(patch: pytest.MonkeyPatch) -> None:
     usual = ClientFaults.fate
 
-    def full(faults, operation, key):
-        if operation in ("grant", "commit"):
-            return Fate(request_s=0.001, error=StoreFull("database space exceeded"))
-        return usual(faults, operation, key)
+    def fate(faults, operation, key):
+        found = usual(faults, operation, key)
+        if operation in ("grant", "commit") and not (found.error or found.reply_lost):
+            return replace(found, error=StoreFull("database space exceeded"))
+        return found
 
+    patch.setattr(ClientFaults, "fate", fate)
+
+
+@pytest.mark.parametrize("restarted", [("n1",), ("n2",), ("n1", "n2")])
+def test_a_full_store_is_named_instead_of_the_peer(monkeypatch, restarted):
     async def story(cluster: SimCluster) -> None:
         await both_armed(cluster, all_on="n1")
         with monkeypatch.context() as patch:
-            patch.setattr(ClientFaults, "fate", full)
+            fill_the_store(patch)
             for server in restarted:
                 cluster.crash_agent(server)
             await never(cluster, lambda: count(cluster, "clusterctl fence") > 0, "the advice", 60.0)
-            assert count(cluster, "clusterctl store repair") == len(restarted)
+            assert count(cluster, "next_command=clusterctl store repair") == len(restarted)
+            assert count(cluster, "on n1: clusterctl store repair") == (len(restarted) == 2)
         await protected(cluster, 120.0)
         assert not count(cluster, "clusterctl fence")
         assert not count(cluster, "power_command")
+
+    assert play(1, story, 2, PAIR).violation is None
+
+
+def test_a_lone_server_reports_a_lost_quorum_after_a_full_store(monkeypatch):
+    async def story(cluster: SimCluster) -> None:
+        await both_armed(cluster, all_on="n1")
+        cluster.set_power("n2", False)
+        await has_the_store(cluster, "n1")
+        fill_the_store(monkeypatch)
+        cluster.crash_agent("n1")
+        repair = "start n2, then: clusterctl store repair"
+        await until(cluster, lambda: count(cluster, repair) > 0, "the repair is advised")
+        kill_member(cluster, "n1")
+        await until(cluster, lambda: count(cluster, "form no quorum") > 0, "a second alert", 120.0)
 
     assert play(1, story, 2, PAIR).violation is None

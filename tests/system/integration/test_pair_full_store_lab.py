@@ -11,6 +11,7 @@ from tests.support.lab.store_alarm import raise_no_space
 
 pytestmark = [pytest.mark.timeout(600), *needs_lab, pytest.mark.long]
 
+REPAIR = "clusterctl store repair"
 FENCES = ("fence_requested", "machine_reset")
 SITE = """
 apiVersion: clusterctl/v1
@@ -38,6 +39,13 @@ def advice(lab: LabUnderTest, server: str) -> list[str]:
     return [event["fields"]["next_command"] for event in blocked]
 
 
+def repairs(lab: LabUnderTest, server: str) -> bool:
+    """Run the repair. Return False if it refuses because the spare is still starting."""
+    code, _, errors = lab.run(server, *REPAIR.split())
+    assert code == 0 or "the repair needs all members" in errors, errors
+    return code == 0
+
+
 @pytest.mark.parametrize("restarted", [("n1",), ("n2",), pair.SERVERS], ids="-".join)
 def test_they_advise_the_repair_and_it_works(lab: LabUnderTest, restarted: tuple[str, ...]) -> None:
     with pair.events_shown(lab):
@@ -54,13 +62,18 @@ def test_they_advise_the_repair_and_it_works(lab: LabUnderTest, restarted: tuple
         )
         if restarted == pair.SERVERS:  # neither has a session, so one yields the spare vote
             eventually(lambda: bool(pair.holders(lab)), "the vote is taken", 120)
+            (place,) = pair.holders(lab)
+            (other,) = set(pair.SERVERS) - {place}
+            elsewhere = f"on {place}: {REPAIR}"
+            eventually(lambda: advice(lab, other)[-1] == elsewhere, "the holder is named", 120)
         else:
-            eventually(lambda: restarted[0] not in lab.records().sessions, "it expires", 120)
-        lab.output((pair.holders(lab) or restarted)[0], "clusterctl", "store", "repair")
+            (place,) = restarted
+            eventually(lambda: place not in lab.records().sessions, "the old session expires", 120)
+        eventually(lambda: repairs(lab, place), "the repair", 120)
 
         pair.mend(lab)
         ctl("wait", "group/site", "--for", "online", "--timeout", "60s")
         assert owners() == placed
         given = {one for name in pair.SERVERS for one in advice(lab, name)[before[name] :]}
-        assert given == {"clusterctl store repair"}
+        assert all(one.endswith(REPAIR) for one in given), given
         assert pair.count(lab, *FENCES) == fences
