@@ -81,6 +81,7 @@ class PairLoop:
         self._told: object = None
         self._report: Report | None = None
         self._started_at, self._has_alerted = state.clock.now(), False
+        self._advised: set[str] = set()  # the commands that alerts have named in this condition
         self._writing: asyncio.Task[bool] | None = None
         self._unannounced: tuple[str, Reason] | None = None  # a holder's ID, and its proof's event
         if self._memory and (orders := self._files.orders()):
@@ -234,10 +235,14 @@ class PairLoop:
             return
         before, self._report = self._report, report
         # A condition may need an operator only after a while, or need another command later.
-        told_of = (before.condition, before.next_command) if before else None
-        is_new = report and (report.condition, report.next_command) != told_of
-        if report and is_new and report.next_command and report.condition is not Condition.FORKED:
-            self._alert(report.peer, Advice(report.text, report.next_command))
+        # Each command is advised once, because a member that keeps crashing alternates two.
+        command = report.next_command if report else ""
+        if not (before and report and command and before.condition is report.condition):
+            self._advised.clear()
+        if report and command and command not in self._advised:
+            self._advised.add(command)
+            if report.condition is not Condition.FORKED:
+                self._alert(report.peer, Advice(report.text, command))
         with suppress(OSError):  # commands then say that the agent does not answer
             self._files.publish(report)
 

@@ -72,8 +72,8 @@ def _full_store_advice(view: View, memory: Memory) -> Advice:
     me, peer = view.me, memory.peer
     text = f"the store is full, so {me} cannot create a session in it"
     if not view.hears_peer:
-        return Advice(text, f"start {peer}, then: clusterctl store repair")
-    if memory.yielded:
+        text = f"the store is full, so {me} has no session; a repair needs {peer}, which is silent"
+    elif memory.yielded or (view.word is not None and view.word.holds):
         return Advice(text, f"on {peer}: clusterctl store repair")
     return Advice(text, "clusterctl store repair")
 

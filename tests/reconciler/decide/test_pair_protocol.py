@@ -407,6 +407,8 @@ def test_a_server_that_declines_a_session_blames_its_peer_only_if_it_cannot_read
 def test_a_full_store_is_named_only_while_it_refuses_the_session() -> None:
     view = calm(store_at=NOW - 60.0, store_full_at=NOW - 1.0)
     assert condition(view, memory())[1].next_command == "clusterctl store repair"
+    _, advice = condition(replace(view, peers=heard(holds="h2")), memory())
+    assert advice.next_command == "on n2: clusterctl store repair"
     assert condition(replace(view, store_at=NOW), memory())[0] is Condition.ARMED
     _, advice = condition(replace(view, store_full_at=NOW - 30.0), memory())
     assert advice.next_command == "clusterctl fence n2"

@@ -1,5 +1,6 @@
 """A server that may not create a session does not blame its peer for a lost quorum."""
 
+import asyncio
 from dataclasses import replace
 
 import pytest
@@ -17,7 +18,7 @@ from tests.simulation.pairs.setup import (
 )
 from tests.support.simulator import restoring
 from tests.support.simulator.cluster import SimCluster
-from tests.support.simulator.pair.faults import kill_member
+from tests.support.simulator.pair.faults import kill_member, set_member
 from tests.support.simulator.play import never, play, until
 from tests.support.simulator.scenarios import ask
 from tests.support.simulator.store import ClientFaults
@@ -105,9 +106,25 @@ def test_a_lone_server_reports_a_lost_quorum_after_a_full_store(monkeypatch):
         await has_the_store(cluster, "n1")
         fill_the_store(monkeypatch)
         cluster.crash_agent("n1")
-        repair = "start n2, then: clusterctl store repair"
+        repair = "a repair needs n2, which is silent"
         await until(cluster, lambda: count(cluster, repair) > 0, "the repair is advised")
         kill_member(cluster, "n1")
         await until(cluster, lambda: count(cluster, "form no quorum") > 0, "a second alert", 120.0)
+
+    assert play(1, story, 2, PAIR).violation is None
+
+
+def test_a_member_that_keeps_crashing_causes_one_alert_for_each_command():
+    async def story(cluster: SimCluster) -> None:
+        await both_armed(cluster, all_on="n1")
+        kill_member(cluster, "n1")
+        kill_member(cluster, "n2")
+        await until(cluster, lambda: count(cluster, "n1 pair_blocked") > 0, "an alert", 120.0)
+        for _ in range(5):
+            set_member(cluster, "n1", True)
+            await asyncio.sleep(1.0)
+            kill_member(cluster, "n1")
+            await asyncio.sleep(1.0)
+        assert count(cluster, "n1 pair_blocked") == 2
 
     assert play(1, story, 2, PAIR).violation is None

@@ -40,9 +40,9 @@ def advice(lab: LabUnderTest, server: str) -> list[str]:
 
 
 def repairs(lab: LabUnderTest, server: str) -> bool:
-    """Run the repair. Return False if it refuses because the spare is still starting."""
+    """Run the repair. Return False if it fails because the spare is still starting."""
     code, _, errors = lab.run(server, *REPAIR.split())
-    assert code == 0 or "the repair needs all members" in errors, errors
+    assert code == 0 or "defragment the spare member:" in errors, errors
     return code == 0
 
 
