@@ -71,7 +71,7 @@ def _full_store_advice(view: View, memory: Memory) -> Advice:
     """Say how to repair the store. That needs both servers, and must run beside an awake spare."""
     me, peer = view.me, memory.peer
     text = f"the store is full, so {me} cannot create a session in it"
-    if not view.hears_peer:
+    if view.peers.pulse_alive and not view.hears_peer:
         text = f"the store is full, so {me} has no session; a repair needs {peer}, which is silent"
     elif memory.yielded or (view.word is not None and view.word.holds):
         return Advice(text, f"on {peer}: clusterctl store repair")

@@ -117,6 +117,7 @@ def test_a_lone_server_reports_a_lost_quorum_after_a_full_store(monkeypatch):
 def test_a_member_that_keeps_crashing_causes_one_alert_for_each_command():
     async def story(cluster: SimCluster) -> None:
         await both_armed(cluster, all_on="n1")
+        cluster.hang_agent("n2")  # so that it cannot yield the spare vote
         kill_member(cluster, "n1")
         kill_member(cluster, "n2")
         await until(cluster, lambda: count(cluster, "n1 pair_blocked") > 0, "an alert", 120.0)
