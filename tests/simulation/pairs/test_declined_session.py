@@ -36,10 +36,12 @@ async def boots_during_a_slow_fence(cluster: SimCluster) -> None:
     cluster.set_power("n2", False)
     await has_the_store(cluster, "n1")
     cluster.set_power("n2", True)
-    await until(cluster, lambda: count(cluster, "n2 session_created") > 1, "n2 is back")
+    # n1 retires the vote within milliseconds of that session, so the usual polling is too slow.
+    await until(cluster, lambda: count(cluster, "n2 session_created") > 1, "back", every_s=0.001)
     host.bmc, before = "slow", count(cluster, "power_command")
     cluster.freeze("n2")
     await until(cluster, lambda: count(cluster, "power_command") > before, "the command")
+    assert not count(cluster, "spare_vote_retired")
     host.bmc = "dead"
     await until(cluster, lambda: not host.powered, "n2 is off")
     cluster.set_power("n2", True)

@@ -98,14 +98,18 @@ async def _told(cluster: SimCluster, story: Story) -> None:
 
 
 async def until(
-    cluster: SimCluster, condition: Callable[[], bool], what: str, within_s: float = 60.0
+    cluster: SimCluster,
+    condition: Callable[[], bool],
+    what: str,
+    within_s: float = 60.0,
+    every_s: float = 0.02,
 ) -> None:
     """Virtual time passes until the condition holds; raises `Violation` if it never does."""
     end = cluster.loop.now + within_s
     while not condition():
         if cluster.loop.now > end:
             raise Violation(f"not within {within_s} s: {what}")
-        await asyncio.sleep(0.02)
+        await asyncio.sleep(every_s)
         cluster.check()
 
 
