@@ -48,7 +48,11 @@ from reconciler.decide.records import (
     Wanted,
 )
 from reconciler.decide.roles.by_hand import marked
-from reconciler.decide.roles.election import forced_start, why_election_is_unsafe
+from reconciler.decide.roles.election import (
+    forced_start,
+    why_election_is_unsafe,
+    why_last_primary_is_refused,
+)
 from reconciler.decide.roles.first_primary import advice_for_first
 from reconciler.decide.roles.instances import (
     has_one_primary,
@@ -435,6 +439,9 @@ def _no_server(case: GroupCase, cause: Cause, found: tuple[Candidate, ...]) -> G
         if (doubt := why_election_is_unsafe(case.snapshot, case.name)) is not None:
             reasons = (cause.text, doubt, "compare the replicas, and start the most advanced one")
             command, is_hint = forced_start(case.name), False
+        if (refusal := why_last_primary_is_refused(case.snapshot, case.name)) is not None:
+            reasons = (cause.text, refusal, "unless its data was replaced, restart all instances")
+            command = f"clusterctl stop group/{case.name}; clusterctl start group/{case.name}"
         if marked(case.snapshot, case.name):
             command, is_hint = forced_start(case.name), False
         if (first := advice_for_first(case.snapshot, case.name)) is not None:

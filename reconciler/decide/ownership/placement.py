@@ -32,7 +32,7 @@ from reconciler.decide.ownership.retry import recent_failures
 from reconciler.decide.ownership.selection import mismatches
 from reconciler.decide.records import Candidate, Failure, MonitorState
 from reconciler.decide.roles.by_hand import why_passed_over
-from reconciler.decide.roles.election import lost_primary, why_election_is_unsafe
+from reconciler.decide.roles.election import why_not_elected
 from reconciler.decide.roles.first_primary import why_not_first
 from reconciler.decide.roles.instances import has_one_primary, ruled_out_by_instances, score
 from reconciler.decide.servers.agent_hold import hold_of
@@ -232,8 +232,8 @@ class _Choice:
             obstacle = obstacle or why_passed_over(snapshot, group, server, is_forced=is_forced)
             obstacle = obstacle or ruled_out_by_instances(snapshot, group, server)
             obstacle = obstacle or why_not_first(snapshot, group, server, is_forced=is_forced)
-        if placing.instances and server not in (placing.forced, lost_primary(snapshot, group)):
-            obstacle = obstacle or why_election_is_unsafe(snapshot, group)
+        if placing.instances and server != placing.forced:
+            obstacle = obstacle or why_not_elected(snapshot, group, server)
         obstacle = obstacle or would_lose(snapshot, group, server)
         obstacle = obstacle or _obstacle(snapshot, group, placing, server, planned, faulty)
         if obstacle is None and not asked and self._is_away(server):

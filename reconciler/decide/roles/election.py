@@ -47,6 +47,40 @@ def why_election_is_unsafe(snapshot: Snapshot, group: str) -> str | None:
     return _doubt(snapshot, group, lost, roles)
 
 
+def why_last_primary_is_refused(snapshot: Snapshot, group: str) -> str | None:
+    """Explain why the agent would refuse the lost primary again, when no replica may replace it.
+
+    It has restarted as a replica, so it loses every election against one that has kept running.
+    """
+    lost = lost_primary(snapshot, group)
+    if lost is None or not _is_outvoted_replica(snapshot, group, lost):
+        return None
+    if why_election_is_unsafe(snapshot, group) is None:
+        return None
+    for server in snapshot.specs.servers_of(group):
+        status = status_of(snapshot, group, server)
+        if server == lost or status is None or has_diverged(snapshot, group, server):
+            continue
+        if any(one.has_followed for one in status.resources):
+            return (
+                f"{lost} was the last primary, but its agent prefers the replica on {server}, "
+                "which has not restarted"
+            )
+    return None
+
+
+def why_not_elected(snapshot: Snapshot, group: str, server: str) -> str | None:
+    """Explain why the agent's election must not be held for this server."""
+    if server == lost_primary(snapshot, group):
+        return why_last_primary_is_refused(snapshot, group)
+    return why_election_is_unsafe(snapshot, group)
+
+
+def _is_outvoted_replica(snapshot: Snapshot, group: str, server: str) -> bool:
+    is_replica = role_of(snapshot, group, server) == InstanceRole.REPLICA
+    return is_replica and score(snapshot, group, server) == OUTVOTED
+
+
 def why_promotion_is_unsafe(
     snapshot: Snapshot, group: str, roles: Mapping[str, InstanceRole]
 ) -> str | None:
@@ -89,7 +123,12 @@ def is_overruled(snapshot: Snapshot, group: str) -> bool:
     stored, change = snapshot.ownerships.get(group), snapshot.changes.get(group)
     if stored is None or change is None or not stored.record.is_forced:
         return False
-    return stored.record.owner == snapshot.me and change.record.primary not in ("", snapshot.me)
+    me = snapshot.me
+    if stored.record.owner != me:
+        return False
+    if change.record.primary == me:  # it has been promoted, or was the last primary before
+        return elects(snapshot, group) and _is_outvoted_replica(snapshot, group, me)
+    return change.record.primary != ""
 
 
 def stale_scores(snapshot: Snapshot, group: str) -> list[str]:

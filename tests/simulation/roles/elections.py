@@ -222,6 +222,35 @@ async def blocked_group_is_stopped_and_started(cluster: SimCluster) -> None:
     await reach(cluster, "-RP", "n3")
 
 
+async def _last_primary_returns_and_is_refused(cluster: SimCluster) -> None:
+    """It restarts as a replica, so it understates what it has. So does n3, but not n2."""
+    await _lose_the_primary_while_n3_restarts(cluster)
+    cluster.world.database.positions["n2"] = 1
+    cluster.world.hosts["n1"].bmc = "ok"
+    cluster.set_power("n1", True)
+    await until_told(cluster, "n1 was the last primary", within_s=90.0)
+    await stays(cluster, lambda: (roles(cluster), blocked(cluster)), "the block", 120.0)
+    tries = [one for one in actions(cluster) if one.startswith("promote")]
+    expect(tries == ["promote n1"], f"only n1 is tried, and only once: {tries}")
+
+
+async def refused_last_primary_wins_after_a_restart_of_all(cluster: SimCluster) -> None:
+    await _last_primary_returns_and_is_refused(cluster)
+    await succeed(cluster, OperationKind.STOP)
+    expect(roles(cluster) == "---", f"the stop has waited for the instances: {roles(cluster)}")
+    cluster.world.database.positions.clear()  # now n2 understates too
+    await succeed(cluster, OperationKind.START)
+    await reach(cluster, "PRR", "n1")
+
+
+async def admin_chooses_the_refused_last_primary(cluster: SimCluster) -> None:
+    await _last_primary_returns_and_is_refused(cluster)
+    cluster.operate(OperationKind.START, "group/a", "n1", accepts_data_loss=True)
+    await reach(cluster, "PRR", "n1")
+    await asyncio.sleep(5.0)
+    await succeed(cluster, OperationKind.MOVE, to="n2")
+
+
 async def _refusals_back_off(cluster: SimCluster) -> None:
     """The others name n2 in turn, which is reserved for b. Each refusal restarts a replica."""
     await begin(cluster)
@@ -309,6 +338,8 @@ STORIES = (
     (replica_dies_between_the_grant_and_the_promotion, ELECTING),
     (agent_dies_in_a_promotion, ELECTING),
     (removal_does_not_lift_the_block, ELECTING),
+    (refused_last_primary_wins_after_a_restart_of_all, ELECTING),
+    (admin_chooses_the_refused_last_primary, ELECTING),
     (blocked_group_is_stopped_and_started, ELECTING),
     (successor_was_promoted_by_hand, ROLES),
     (other_replica_was_promoted_by_hand, ROLES),

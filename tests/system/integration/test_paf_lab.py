@@ -161,3 +161,30 @@ def test_a_restarted_replica_leaves_the_choice_to_an_admin(lab: LabUnderTest) ->
     assert roles(lab)[SERVERS.index(best)] == "P"
     serves_all_writes(lab)
     (lab.directory / "shared/enough").touch()
+
+
+@pytest.mark.parametrize("is_forced", [False, True], ids=["restart-all", "forced"])
+def test_a_refused_last_primary_is_promoted_again(lab: LabUnderTest, is_forced: bool) -> None:
+    """In maintenance mode, the primary is stopped and one of two replicas is restarted."""
+    start_example(lab)
+    all_can_take_over()
+    clusterctl("pause", "group/pg")
+    for name in ("n2", "n1"):
+        as_postgres(lab, name, f"{PROGRAMS}/pg_ctl", "stop")
+    clusterctl("resume", "group/pg", "--yes")
+
+    def told() -> str:
+        return " ".join(in_process("why", "group/pg")[1].split())
+
+    eventually(lambda: "n2 was the last primary" in told(), "the group is blocked", WAIT_S)
+    assert "clusterctl stop group/pg; clusterctl start group/pg" in told()
+    if is_forced:
+        clusterctl("start", "group/pg", "--to", "n2", "--accept-data-loss")
+    else:
+        clusterctl("stop", "group/pg")
+        clusterctl("start", "group/pg")
+    assert roles(lab) == "RPR"
+    serves_all_writes(lab)
+    has_replicas(lab, 2)
+    assert len(events("resource_start_failed")) == 1
+    (lab.directory / "shared/enough").touch()
