@@ -206,6 +206,17 @@ class Cluster:
                     self.repaired.add((group, one["server"]))
                     self.shell(one["server"], repair.script)
                     self.ctl("clear", f"group/{group}")
+        if self.event == "pause":
+            self._restart_for_last_primary()
+
+    def _restart_for_last_primary(self) -> None:
+        """PAF's group is blocked if a monitor happened to see the replica's restart by hand."""
+        for group in self.status()["groups"]:
+            name, is_refused = group["name"], "was the last primary" in " ".join(group["reasons"])
+            if is_refused and (name, "") not in self.repaired:
+                self.repaired.add((name, ""))
+                self.ctl("stop", f"group/{name}")
+                self.ctl("start", f"group/{name}")
 
     def serves(self) -> None:
         """Do nothing until every row takes writes and was read back; then ask the judge."""
