@@ -265,6 +265,9 @@ class PromotableDriver(BoundDriver):
     async def check_role(self, permit: Permit, *, periodic: bool) -> InstanceRole:
         return await self.spec.check_role(self.place, permit, periodic=periodic)
 
+    async def start_id(self) -> str:
+        return await self.spec.start_id(self.place)
+
     async def run_action(self, action: str, permit: Permit, on_start: OnStart = None) -> None:
         try:
             await self.spec.run_action(self.place, action, permit, on_start)

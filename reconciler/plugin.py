@@ -443,6 +443,10 @@ class PromotableType(ResourceType):
     ) -> InstanceRole:
         """Run the monitor now, and return the instance's role."""
 
+    async def start_id(self, place: ResourceContext) -> str:
+        """Return a value that changes with each start; "" if unknown. Never raises."""
+        return ""
+
     @abstractmethod
     async def run_action(
         self, place: ResourceContext, action: str, permit: Permit, on_start: OnStart = None

@@ -8,16 +8,27 @@ from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.crm_tools import store_change
 from reconciler.loops.state import AgentState
 
+_ANY_START = "true"
+
 
 class ElectionFacts:
     """`has_followed` means that this server's replica has run beside a primary since its start.
 
     The status report carries it. An attribute only preserves it through a restart of the agent.
+    Its value identifies the replica's start, or is `_ANY_START` if the driver cannot tell.
     """
 
     def __init__(self, state: AgentState, group: str, resource: str) -> None:
         self._state, self._group, self._resource = state, group, resource
         self.has_followed, self._is_adopted = False, False
+        self._start_id = ""
+
+    def note_start(self, start_id: str) -> None:
+        """Notice a restart that fell between two monitor actions, and so changed no role."""
+        if start_id and self._start_id not in ("", start_id):
+            self.has_followed, self._is_adopted = False, False
+            self._state.wake()
+        self._start_id = start_id or self._start_id
 
     def role_has_changed(self, old: InstanceRole) -> None:
         self.has_followed, self._is_adopted = False, old is InstanceRole.UNKNOWN
@@ -27,7 +38,11 @@ class ElectionFacts:
         group, me, name = self._group, snapshot.me, f"followed-{self._resource}"
         if not election.elects(snapshot, group) or role is InstanceRole.UNKNOWN:
             return False
-        is_stored = name in instances.attributes_of(snapshot, me)
+        stored, value = (
+            instances.attributes_of(snapshot, me).get(name),
+            self._start_id or _ANY_START,
+        )
+        is_stored = stored in (_ANY_START, value)
         is_led = instances.has_live_owner(snapshot, group)
         follows = is_led and instances.follows_a_primary(snapshot, group)
         is_new = role is InstanceRole.REPLICA and not self.has_followed
@@ -35,8 +50,8 @@ class ElectionFacts:
             self.has_followed = True
             self._state.wake()
         changes = []
-        if is_stored != self.has_followed:
-            changes.append(Change(me, name, "true" if self.has_followed else None, kept=False))
+        if stored != (wanted := value if self.has_followed else None):
+            changes.append(Change(me, name, wanted, kept=False))
         if role is InstanceRole.PRIMARY:
             score = f"master-{self._resource}"
             changes += [

@@ -121,6 +121,8 @@ class Instance:
                 await self._mark_switchover()  # it was promoted, and crashed, since the last one
             if before is not None:
                 await self._divergence.note_check(before, role)
+            if role is InstanceRole.REPLICA:
+                self.election.note_start(await self.driver.start_id())
             self._checked_at = self._state.clock.now() if permit else float("-inf")
             self.set_role(role)
         return role

@@ -46,6 +46,10 @@ class Promotes(Driver, Protocol):
         """
         ...
 
+    async def start_id(self) -> str:
+        """Return a value that changes whenever the instance starts, also by hand; "" if unknown."""
+        ...
+
     async def run_action(self, action: str, permit: Permit, on_start: OnStart = None) -> None:
         """Run `promote`, `demote` or `notify`. Raises `ResourceError` or `PermitExpired`."""
         ...

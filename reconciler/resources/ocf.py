@@ -45,7 +45,13 @@ from reconciler.resources._ocf_known import (
     PID_FILES,
     USERS,
 )
-from reconciler.resources._ocf_state import judge_start, observation_of, read_text, until_started
+from reconciler.resources._ocf_state import (
+    judge_start,
+    observation_of,
+    postgres_start_id,
+    read_text,
+    until_started,
+)
 from reconciler.resources._ocf_validation import STAND_INS, is_below_any, refuses
 from reconciler.resources._program import last_words
 from reconciler.resources._release import ocf_mount, releasing_ocf_mount, separate_mount
@@ -469,6 +475,12 @@ class Ocf(OcfFields):
         is_well = said.exit_code in (SUCCESS, RUNS_AS_PRIMARY)
         place.host.agents.note(place.name, Heard(permit.epoch, True) if is_well else heard)
         return role
+
+    async def start_id(self, place: Place) -> str:
+        if not self.elects_among_replicas:
+            return ""
+        settings = await self._settings(place)
+        return await postgres_start_id(place, settings.get("datadir") or settings.get("pgdata", ""))
 
     async def run_action(
         self, place: Place, action: str, permit: Permit, on_start: OnStart = None

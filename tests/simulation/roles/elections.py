@@ -111,6 +111,37 @@ async def replica_has_restarted_since_the_loss(cluster: SimCluster) -> None:
     expect("promote n2" not in actions(cluster), "the agent does not overrule the admin")
 
 
+async def _restart_is_not_seen_by_a_monitor(cluster: SimCluster, *, with_agent: bool) -> None:
+    await begin(cluster)
+    await asyncio.sleep(3.0)
+    cluster.world.hosts["n1"].bmc = "dead"
+    cluster.set_power("n1", False)
+    await asyncio.sleep(3.0)
+    if with_agent:
+        cluster.crash_agent("n3")
+    cluster.world.database.quick_restarts["n3"] = 1
+    await confirm_fence(cluster, "n1")
+    await until_told(cluster, "the replica on n3 has restarted")
+    await stays(cluster, lambda: "P" in roles(cluster), "a primary", 20.0)
+
+
+async def replica_restarts_between_two_monitor_actions(cluster: SimCluster) -> None:
+    await _restart_is_not_seen_by_a_monitor(cluster, with_agent=False)
+
+
+async def replica_restarts_while_its_agent_is_down(cluster: SimCluster) -> None:
+    await _restart_is_not_seen_by_a_monitor(cluster, with_agent=True)
+
+
+async def quick_restart_beside_the_primary_blocks_nothing(cluster: SimCluster) -> None:
+    await begin(cluster)
+    await asyncio.sleep(3.0)
+    cluster.world.database.quick_restarts["n3"] = 1
+    await asyncio.sleep(5.0)
+    cluster.set_power("n1", False)
+    await reach(cluster, "RPR", "n2")
+
+
 async def drain_does_not_lift_the_block(cluster: SimCluster) -> None:
     await _lose_the_primary_while_n3_restarts(cluster)
     await ask(cluster, OperationKind.DRAIN, "server/n3")
@@ -345,6 +376,9 @@ STORIES = (
     (other_replica_was_promoted_by_hand, ROLES),
     (destination_was_promoted_by_hand, ROLES),
     (replica_has_restarted_since_the_loss, ELECTING),
+    (replica_restarts_between_two_monitor_actions, ELECTING),
+    (replica_restarts_while_its_agent_is_down, ELECTING),
+    (quick_restart_beside_the_primary_blocks_nothing, ELECTING),
     (drain_does_not_lift_the_block, ELECTING),
     (successor_dies_before_its_promotion, ELECTING),
     (agent_of_a_replica_restarts_during_the_failover, ELECTING),

@@ -164,6 +164,9 @@ class SimInstance(SimProgram):
             return InstanceRole.FAILED_PRIMARY if has_crashed else InstanceRole.STOPPED
         return InstanceRole.PRIMARY if running.is_primary else InstanceRole.REPLICA
 
+    async def start_id(self) -> str:
+        return f"start-{self._database.quick_restarts.get(self._server, 0)}"
+
     def _record(self, action: str) -> Notice | None:
         notice = self._agent.siblings(self._resource).notice
         self._database.actions.append((self._server, action, notice))

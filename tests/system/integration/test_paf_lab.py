@@ -133,7 +133,19 @@ def test_no_commit_is_lost_and_no_server_is_reset(lab: LabUnderTest) -> None:
     (lab.directory / "shared/enough").touch()
 
 
-def test_a_restarted_replica_leaves_the_choice_to_an_admin(lab: LabUnderTest) -> None:
+def is_killed(lab: LabUnderTest) -> None:
+    as_postgres(lab, "n3", f"{PROGRAMS}/pg_ctl", "stop", "-m", "immediate")
+
+
+def is_restarted_unseen(lab: LabUnderTest) -> None:
+    """The agent is paused meanwhile, so that no monitor action finds the replica down."""
+    lab.lab("pause", "n3/agent")
+    as_postgres(lab, "n3", f"{PROGRAMS}/pg_ctl", "restart", "-l", "/dev/null")
+    lab.lab("resume", "n3/agent")
+
+
+@pytest.mark.parametrize("restart", [is_killed, is_restarted_unseen])
+def test_a_restarted_replica_leaves_the_choice_to_an_admin(lab: LabUnderTest, restart) -> None:
     start_example(lab)
     all_can_take_over()
     lab.lab("bmc", "n2", "dead")
@@ -147,7 +159,7 @@ def test_a_restarted_replica_leaves_the_choice_to_an_admin(lab: LabUnderTest) ->
         return in_process("why", "group/pg")[1]
 
     eventually(lambda: "not proven stopped" in told(), "the failover waits", WAIT_S)
-    as_postgres(lab, "n3", f"{PROGRAMS}/pg_ctl", "stop", "-m", "immediate")
+    restart(lab)
     eventually(lambda: roles(lab) == "R-R", "the replica is restarted", WAIT_S)
     confirm = ("fence", "confirm", "n2", "--yes-i-mean", "n2")
     eventually(lambda: in_process(*confirm)[0] == 0, "the session of n2 has ended", WAIT_S)
