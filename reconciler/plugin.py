@@ -443,7 +443,7 @@ class PromotableType(ResourceType):
     ) -> InstanceRole:
         """Run the monitor now, and return the instance's role."""
 
-    async def start_id(self, place: ResourceContext) -> str:
+    async def start_id(self, place: ResourceContext) -> str:  # noqa: ARG002
         """Return a value that changes with each start; "" if unknown. Never raises."""
         return ""
 

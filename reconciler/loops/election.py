@@ -38,10 +38,8 @@ class ElectionFacts:
         group, me, name = self._group, snapshot.me, f"followed-{self._resource}"
         if not election.elects(snapshot, group) or role is InstanceRole.UNKNOWN:
             return False
-        stored, value = (
-            instances.attributes_of(snapshot, me).get(name),
-            self._start_id or _ANY_START,
-        )
+        stored = instances.attributes_of(snapshot, me).get(name)
+        value = self._start_id or _ANY_START
         is_stored = stored in (_ANY_START, value)
         is_led = instances.has_live_owner(snapshot, group)
         follows = is_led and instances.follows_a_primary(snapshot, group)

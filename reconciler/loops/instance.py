@@ -65,7 +65,9 @@ class Instance:
         self.needs_restart, self.has_failed = "", False
         self.notice: Notice | None = None
         self.turn, self._busy = asyncio.Lock(), asyncio.Lock()
-        self.changes = RoleChanges(state, self.group, lambda: self.role, self._notify)
+        self.changes = RoleChanges(
+            state, self.group, lambda: self.role, self._notify, self._has_restarted
+        )
         self._divergence = Divergence(state, self.group, self.name)
         self.election = ElectionFacts(state, self.group, self.name)
         self.first = FirstPrimary(state, self.group, self.name)
@@ -93,6 +95,10 @@ class Instance:
         if not self.needs_restart:
             self.needs_restart, self.has_failed = reason, failed
             self._tell()
+
+    def _has_restarted(self) -> bool:
+        is_electing = self.resource.spec.elects_among_replicas
+        return is_electing and self.role is InstanceRole.REPLICA and not self.election.has_followed
 
     def _always(self) -> Permit:
         return Permit(self.epoch, lambda: True)
@@ -208,6 +214,9 @@ class Instance:
                     resource=self.name,
                     reason=str(error),
                 )
+            if notice.stage is Stage.PRE and self.role is InstanceRole.REPLICA:
+                # PAF has just read the position for its election, possibly from a new process.
+                self.election.note_start(await self.driver.start_id())
             if notice.stage is Stage.POST and notice.operation in ("start", "promote"):
                 self._checked_at = float("-inf")  # the monitor sets the new scores
                 self._joined_at = self._state.clock.now()
@@ -233,7 +242,9 @@ class Instance:
                 raise PermitExpired("the cluster's state is unknown")
             if why := why_not_first(snapshot, self.group, me, is_forced=is_forced):
                 raise PermitExpired(why)  # a primary was found during the notifications
-            why = why_promotion_is_unsafe(snapshot, self.group, roles)
+            why = why_promotion_is_unsafe(
+                snapshot, self.group, roles, has_restarted=self._has_restarted()
+            )
             if why and notice and not is_repeat:  # a primary has already won its election
                 raise ResourceError(why, retry=False)
             failed_writes = self._state.failed_attribute_writes[self.name]

@@ -48,7 +48,8 @@ class RoleChanges:
     """This server's part in the changes of one group.
 
     `role` returns the role of its instance, and `notify` runs a notification on it. That returns
-    False if the resource agent could not read its attributes from the store.
+    False if the resource agent could not read its attributes from the store. `has_restarted` is
+    for `RoleChange.restarted`.
     """
 
     def __init__(
@@ -57,9 +58,10 @@ class RoleChanges:
         group: str,
         role: Callable[[], InstanceRole],
         notify: Callable[[Notice], Awaitable[bool]],
+        has_restarted: Callable[[], bool] = bool,
     ) -> None:
         self._state, self._group, self._role, self._notify = state, group, role, notify
-        self._wake = state.new_wake()
+        self._has_restarted, self._wake = has_restarted, state.new_wake()
         self._is_acting = False
         self._notified = self._to_repeat = 0
 
@@ -170,7 +172,7 @@ class RoleChanges:
         state, snapshot = self._state, self._look(step)
         asked = changes.reachable(snapshot, self._group, late)
         fields = {"stage": stage, "asked": asked, "answers": {}, "late": late, **more}
-        change = await self._update(step, number=self._known().number + 1, **fields)
+        change = await self._update(step, number=self._known().number + 1, restarted=(), **fields)
         if stage is not Stage.ROLL_CALL:
             await self._notify(notice_of(change, stage))
         # A notification may first have to wait for a monitor action.
@@ -265,7 +267,9 @@ class RoleChanges:
             if (snapshot := state.snapshot()) is None or not changes.is_asked(snapshot, known):
                 return True
             if known.stage is Stage.ROLL_CALL or known.number == self._notified:
-                return await self._write(known, answers={**known.answers, state.me: self._role()})
+                answers = {**known.answers, state.me: self._role()}
+                own = (state.me,) if self._has_restarted() else ()
+                return await self._write(known, answers=answers, restarted=known.restarted + own)
             if not await self._be_notified(known):
                 return False
         is_left = bool(known.actor) and not self._is_acting  # by a failed step or an earlier agent

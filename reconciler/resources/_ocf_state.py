@@ -18,12 +18,6 @@ async def read_text(place: Place, path: str) -> str:
         return ""
 
 
-async def postgres_start_id(place: Place, directory: str) -> str:
-    """Return the PID and the start time from `postmaster.pid`; "" if it cannot be read."""
-    lines = (await read_text(place, f"{directory}/postmaster.pid")).splitlines()
-    return f"{lines[0]}-{lines[2]}" if len(lines) > 2 else ""
-
-
 async def until_started(place: Place) -> None:
     """Wait until the OCF agent's `start` action has finished."""
     runners = place.host.runners

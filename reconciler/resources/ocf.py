@@ -48,7 +48,6 @@ from reconciler.resources._ocf_known import (
 from reconciler.resources._ocf_state import (
     judge_start,
     observation_of,
-    postgres_start_id,
     read_text,
     until_started,
 )
@@ -479,8 +478,19 @@ class Ocf(OcfFields):
     async def start_id(self, place: Place) -> str:
         if not self.elects_among_replicas:
             return ""
+        lines = await self._postmaster_file(place)
+        if len(lines) < 7:
+            return ""
+        # A crash of one backend keeps the PID and the start time, but replaces the shared memory.
+        return "-".join((lines[0], lines[2], *lines[6].split()))
+
+    async def _postmaster_file(self, place: Place) -> list[str]:
+        """Return the lines of PostgreSQL's `postmaster.pid`, or none."""
         settings = await self._settings(place)
-        return await postgres_start_id(place, settings.get("datadir") or settings.get("pgdata", ""))
+        # PAF's metadata gives the word "PGDATA" as the default of `datadir`.
+        own = settings.get("datadir") if "datadir" in self.parameters else ""
+        folder = (own or settings.get("pgdata") or "").rstrip("/")
+        return (await read_text(place, f"{folder}/postmaster.pid")).splitlines() if folder else []
 
     async def run_action(
         self, place: Place, action: str, permit: Permit, on_start: OnStart = None
@@ -687,13 +697,7 @@ class Ocf(OcfFields):
         await end_processes(place, left, 0.0, SIGKILL)
         await place.host.processes.kill_enclosed(place.name)
         # A database that was started by hand may not be tracked, as after a step of the clock.
-        settings = await self._settings(place)
-        folder = (settings.get("datadir") or settings.get("pgdata") or "").rstrip("/")
-        pid = (
-            (await read_text(place, f"{folder}/postmaster.pid")).partition("\n")[0]
-            if folder
-            else ""
-        )
+        pid = next(iter(await self._postmaster_file(place)), "")
         command = await read_text(place, f"/proc/{pid}/cmdline") if pid.isdecimal() else ""
         if command.partition("\0")[0].endswith(("postgres", "postmaster")):
             raise ResourceError(f"{reason}; its process {pid} is still running")

@@ -53,7 +53,8 @@ class RoleChange(Record):
     `late` maps each server that did not answer in time to the epoch of its instance. `primary` is
     the server that the instances still take for the primary, because no demotion was announced.
     `promoting` is the server that last began to promote a replica, until a promotion is complete
-    with its notifications. It stays set after a failed promotion.
+    with its notifications. It stays set after a failed promotion. `restarted` lists the servers
+    in `answers` whose replica has not run beside a primary since its start, if the agent elects.
     """
 
     group: str
@@ -70,3 +71,4 @@ class RoleChange(Record):
     late: dict[str, int] = Field(default_factory=dict)
     primary: str = ""
     promoting: str = ""
+    restarted: tuple[str, ...] = ()

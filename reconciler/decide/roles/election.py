@@ -82,19 +82,27 @@ def _is_outvoted_replica(snapshot: Snapshot, group: str, server: str) -> bool:
 
 
 def why_promotion_is_unsafe(
-    snapshot: Snapshot, group: str, roles: Mapping[str, InstanceRole]
+    snapshot: Snapshot, group: str, roles: Mapping[str, InstanceRole], *, has_restarted: bool
 ) -> str | None:
-    """Judge the election again, by the `roles` that have answered right before the promotion."""
+    """Judge the election again, by the answers right before the promotion.
+
+    They are newer than the status reports. `has_restarted` is this server's own answer.
+    """
     change = snapshot.changes.get(group)
     lost = change.record.primary if change and elects(snapshot, group) else ""
     is_chosen = is_overruled(snapshot, group) or snapshot.me in marked(snapshot, group)
-    if lost in ("", snapshot.me) or is_chosen:
+    if change is None or lost in ("", snapshot.me) or is_chosen:
         return None
-    return _doubt(snapshot, group, lost, roles)
+    own = (snapshot.me,) if has_restarted else ()
+    return _doubt(snapshot, group, lost, roles, change.record.restarted + own)
 
 
 def _doubt(
-    snapshot: Snapshot, group: str, lost: str, roles: Mapping[str, str | None]
+    snapshot: Snapshot,
+    group: str,
+    lost: str,
+    roles: Mapping[str, str | None],
+    restarted: tuple[str, ...] = (),
 ) -> str | None:
     # A server that was removed from the group counts for as long as it has a score.
     servers = sorted(snapshot.specs.servers)
@@ -110,7 +118,7 @@ def _doubt(
         status = status_of(snapshot, group, server)
         if server not in running or status is None:
             return f"the last commits of {lost} may be only on {server}, whose replica is down"
-        if not any(one.has_followed for one in status.resources):
+        if server in restarted or not any(one.has_followed for one in status.resources):
             return (
                 f"the replica on {server} has restarted, so its agent cannot tell which replica "
                 f"has the last commits of {lost}"

@@ -6,6 +6,7 @@ from contextlib import nullcontext
 import pytest
 
 from reconciler.binding import BoundDriver
+from reconciler.decide.records.agent_metadata import AgentParameter
 from reconciler.ports.driver import ResourceError, ResourceState
 from reconciler.ports.host import RunnerState, RunnerView
 from reconciler.ports.probes import Sample
@@ -20,7 +21,9 @@ PAF = "heartbeat:pgsqlms"
 async def crashed(
     host: MemoryHost, agent: str, runs: str = "primary-replica", **more: object
 ) -> BoundDriver:
-    host.agents.installed[agent] = DUMMY
+    datadir = AgentParameter(name="datadir", default="PGDATA")  # as PAF declares it
+    parameters = (*DUMMY.parameters, datadir)
+    host.agents.installed[agent] = DUMMY.model_copy(update={"parameters": parameters})
     driver = driver_of(resource_from(TEXT), host, agent=agent, runs=runs, **more)
     await driver.activate(permit())
     host.agents.answers["stop"] = Sample(False, "exit code 1", "Unexpected state", 1)
@@ -63,6 +66,15 @@ async def test_a_database_that_the_kill_has_missed_is_not_stopped(is_alive: bool
     await host.daemons.write("/proc/77/cmdline", "/bin/postgres\0-D\0." if is_alive else "sshd")
     with pytest.raises(ResourceError, match="77 is still running") if is_alive else nullcontext():
         await driver.deactivate(1)
+
+
+@pytest.mark.parametrize("parameters", [{"pgdata": "/d"}, {"pgdata": "/etc/pg", "datadir": "/d"}])
+async def test_a_start_is_identified_by_the_postmasters_file(parameters: dict[str, str]) -> None:
+    host = MemoryHost()
+    driver = await crashed(host, PAF, parameters=parameters)
+    assert await driver.start_id() == ""
+    await host.daemons.write("/d/postmaster.pid", "77\n/d\n1799\n5432\n/tmp\n*\n  81  3\nstandby\n")
+    assert await driver.start_id() == "77-1799-81-3"
 
 
 @pytest.mark.parametrize(("agent", "runs"), [("linbit:drbd", "primary-replica"), (PAF, "once")])

@@ -133,6 +133,29 @@ async def replica_restarts_while_its_agent_is_down(cluster: SimCluster) -> None:
     await _restart_is_not_seen_by_a_monitor(cluster, with_agent=True)
 
 
+async def _restart_just_before_the_election(cluster: SimCluster, server: str) -> None:
+    """The grant is given, and no monitor action runs until the promotion."""
+    await begin(cluster)
+    await asyncio.sleep(3.0)
+    cluster.world.hosts["n1"].bmc = "dead"
+    cluster.set_power("n1", False)
+    await asyncio.sleep(15.0)
+    cluster.operate(OperationKind.CONFIRM_FENCE, "server/n1", boot_id="n1-boot-1")
+    await until(cluster, lambda: cluster.owner("a") == "n2", "the grant", every_s=0.001)
+    cluster.world.database.quick_restarts[server] = 1
+    await until_told(cluster, f"the replica on {server} has restarted")
+    await stays(cluster, lambda: "P" in roles(cluster), "a primary", 20.0)
+    expect("promote n2" not in actions(cluster), f"n2 is not promoted: {actions(cluster)}")
+
+
+async def other_replica_restarts_just_before_the_election(cluster: SimCluster) -> None:
+    await _restart_just_before_the_election(cluster, "n3")
+
+
+async def candidate_restarts_just_before_the_election(cluster: SimCluster) -> None:
+    await _restart_just_before_the_election(cluster, "n2")
+
+
 async def quick_restart_beside_the_primary_blocks_nothing(cluster: SimCluster) -> None:
     await begin(cluster)
     await asyncio.sleep(3.0)
@@ -378,6 +401,8 @@ STORIES = (
     (replica_has_restarted_since_the_loss, ELECTING),
     (replica_restarts_between_two_monitor_actions, ELECTING),
     (replica_restarts_while_its_agent_is_down, ELECTING),
+    (other_replica_restarts_just_before_the_election, ELECTING),
+    (candidate_restarts_just_before_the_election, ELECTING),
     (quick_restart_beside_the_primary_blocks_nothing, ELECTING),
     (drain_does_not_lift_the_block, ELECTING),
     (successor_dies_before_its_promotion, ELECTING),

@@ -144,7 +144,17 @@ def is_restarted_unseen(lab: LabUnderTest) -> None:
     lab.lab("resume", "n3/agent")
 
 
-@pytest.mark.parametrize("restart", [is_killed, is_restarted_unseen])
+def loses_a_backend_unseen(lab: LabUnderTest) -> None:
+    """The postmaster survives, and restarts its other processes."""
+    query = "select pid from pg_stat_activity where backend_type = 'checkpointer'"
+    (pid,) = sql(lab, "n3", query)
+    lab.lab("pause", "n3/agent")
+    lab.output("n3", "sh", "-c", f"kill -KILL {pid}")
+    eventually(lambda: sql(lab, "n3", query) not in ([], [pid]), "it has recovered", WAIT_S)
+    lab.lab("resume", "n3/agent")
+
+
+@pytest.mark.parametrize("restart", [is_killed, is_restarted_unseen, loses_a_backend_unseen])
 def test_a_restarted_replica_leaves_the_choice_to_an_admin(lab: LabUnderTest, restart) -> None:
     start_example(lab)
     all_can_take_over()
