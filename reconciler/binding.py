@@ -268,6 +268,9 @@ class PromotableDriver(BoundDriver):
     async def start_id(self) -> str:
         return await self.spec.start_id(self.place)
 
+    async def knows_its_position(self) -> bool:
+        return await self.spec.knows_its_position(self.place)
+
     async def run_action(self, action: str, permit: Permit, on_start: OnStart = None) -> None:
         try:
             await self.spec.run_action(self.place, action, permit, on_start)

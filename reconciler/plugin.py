@@ -447,6 +447,10 @@ class PromotableType(ResourceType):
         """Return a value that changes with each start; "" if unknown. Never raises."""
         return ""
 
+    async def knows_its_position(self, place: ResourceContext) -> bool:  # noqa: ARG002
+        """Return whether this replica would tell an election how much it has. Never raises."""
+        return True
+
     @abstractmethod
     async def run_action(
         self, place: ResourceContext, action: str, permit: Permit, on_start: OnStart = None

@@ -97,8 +97,7 @@ class Instance:
             self._tell()
 
     def _has_restarted(self) -> bool:
-        is_electing = self.resource.spec.elects_among_replicas
-        return is_electing and self.role is InstanceRole.REPLICA and not self.election.has_followed
+        return self.resource.spec.elects_among_replicas and not self.election.has_followed
 
     def _always(self) -> Permit:
         return Permit(self.epoch, lambda: True)
@@ -214,7 +213,7 @@ class Instance:
                     resource=self.name,
                     reason=str(error),
                 )
-            if notice.stage is Stage.PRE and self.role is InstanceRole.REPLICA:
+            if notice.stage is Stage.PRE:
                 # PAF has just read the position for its election, possibly from a new process.
                 self.election.note_start(await self.driver.start_id())
             if notice.stage is Stage.POST and notice.operation in ("start", "promote"):
@@ -396,7 +395,7 @@ class Instance:
             self._note_rival(snapshot)
             await self._divergence.save(snapshot)
             await self._divergence.watch_switchover(snapshot)
-            if await self.election.review(snapshot, self.role):
+            if await self.election.review(snapshot, self.role, self.driver):
                 snapshot = self._state.snapshot() or snapshot
             is_led = bool(primaries(snapshot, self.group)) or self.changes.is_under_way
             is_led = is_led and not self._awaits_scores(snapshot, every_s)

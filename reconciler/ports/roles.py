@@ -50,6 +50,10 @@ class Promotes(Driver, Protocol):
         """Return a value that changes whenever the instance starts, also by hand; "" if unknown."""
         ...
 
+    async def knows_its_position(self) -> bool:
+        """Return whether this replica would tell an election how much it has. False if unsure."""
+        ...
+
     async def run_action(self, action: str, permit: Permit, on_start: OnStart = None) -> None:
         """Run `promote`, `demote` or `notify`. Raises `ResourceError` or `PermitExpired`."""
         ...

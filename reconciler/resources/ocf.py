@@ -22,7 +22,7 @@ from reconciler.ports.processes import Footprint
 from reconciler.ports.resource_agents import ROOT, AgentCall, Heard
 from reconciler.ports.roles import OnStart, RoleTiming
 from reconciler.ports.strays import Stray
-from reconciler.resources import _adopting, _ocf_actions, _ocf_data
+from reconciler.resources import _adopting, _ocf_actions, _ocf_data, _ocf_postgres
 from reconciler.resources._checks import refuse_newer
 from reconciler.resources._elsewhere import see_it_nowhere_else
 from reconciler.resources._footprint import gaps, of_agent, of_scripts
@@ -478,19 +478,12 @@ class Ocf(OcfFields):
     async def start_id(self, place: Place) -> str:
         if not self.elects_among_replicas:
             return ""
-        lines = await self._postmaster_file(place)
-        if len(lines) < 7:
-            return ""
-        # A crash of one backend keeps the PID and the start time, but replaces the shared memory.
-        return "-".join((lines[0], lines[2], *lines[6].split()))
+        return await _ocf_postgres.start_id(place, await self._settings(place))
 
-    async def _postmaster_file(self, place: Place) -> list[str]:
-        """Return the lines of PostgreSQL's `postmaster.pid`, or none."""
-        settings = await self._settings(place)
-        # PAF's metadata gives the word "PGDATA" as the default of `datadir`.
-        own = settings.get("datadir") if "datadir" in self.parameters else ""
-        folder = (own or settings.get("pgdata") or "").rstrip("/")
-        return (await read_text(place, f"{folder}/postmaster.pid")).splitlines() if folder else []
+    async def knows_its_position(self, place: Place) -> bool:
+        if not self.elects_among_replicas:
+            return True
+        return await _ocf_postgres.has_streamed(place, await self._settings(place))
 
     async def run_action(
         self, place: Place, action: str, permit: Permit, on_start: OnStart = None
@@ -697,8 +690,6 @@ class Ocf(OcfFields):
         await end_processes(place, left, 0.0, SIGKILL)
         await place.host.processes.kill_enclosed(place.name)
         # A database that was started by hand may not be tracked, as after a step of the clock.
-        pid = next(iter(await self._postmaster_file(place)), "")
-        command = await read_text(place, f"/proc/{pid}/cmdline") if pid.isdecimal() else ""
-        if command.partition("\0")[0].endswith(("postgres", "postmaster")):
+        if pid := await _ocf_postgres.running_postmaster(place, await self._settings(place)):
             raise ResourceError(f"{reason}; its process {pid} is still running")
         place.events.emit("resource_killed", group=place.group, resource=place.name, reason=reason)

@@ -54,7 +54,7 @@ class RoleChange(Record):
     the server that the instances still take for the primary, because no demotion was announced.
     `promoting` is the server that last began to promote a replica, until a promotion is complete
     with its notifications. It stays set after a failed promotion. `restarted` lists the servers
-    in `answers` whose replica has not run beside a primary since its start, if the agent elects.
+    in `answers` whose instance has not followed a primary since its start, if the agent elects.
     """
 
     group: str

@@ -68,6 +68,16 @@ async def test_a_database_that_the_kill_has_missed_is_not_stopped(is_alive: bool
         await driver.deactivate(1)
 
 
+async def test_another_database_with_the_old_pid_does_not_fail_the_stop() -> None:
+    host = MemoryHost()
+    driver = await crashed(host, PAF, parameters={"pgdata": "/srv/pg"})
+    await host.daemons.write("/srv/pg/postmaster.pid", "77\n/srv/pg\n")
+    await host.daemons.write("/proc/77/cmdline", "/bin/postgres\0-D\0.")
+    await host.daemons.write("/proc/77/cwd/postmaster.pid", "77\n/srv/other\n")
+    await driver.deactivate(1)
+    assert (await driver.observe()).state is ResourceState.INACTIVE
+
+
 @pytest.mark.parametrize("parameters", [{"pgdata": "/d"}, {"pgdata": "/etc/pg", "datadir": "/d"}])
 async def test_a_start_is_identified_by_the_postmasters_file(parameters: dict[str, str]) -> None:
     host = MemoryHost()

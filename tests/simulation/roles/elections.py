@@ -156,6 +156,21 @@ async def candidate_restarts_just_before_the_election(cluster: SimCluster) -> No
     await _restart_just_before_the_election(cluster, "n2")
 
 
+async def replica_restarts_while_a_crashed_primary_is_still_reported(cluster: SimCluster) -> None:
+    await begin(cluster)
+    await asyncio.sleep(3.0)
+    cluster.world.database.slow_monitor_s["n1"] = 8.0
+    await asyncio.sleep(2.2)
+    kill(cluster, "n1")
+    cluster.world.database.quick_restarts["n3"] = 1
+    await asyncio.sleep(2.5)
+    cluster.world.hosts["n1"].bmc = "dead"
+    cluster.set_power("n1", False)
+    await confirm_fence(cluster, "n1")
+    await until_told(cluster, "the replica on n3 has restarted")
+    await stays(cluster, lambda: "P" in roles(cluster), "a primary", 20.0)
+
+
 async def quick_restart_beside_the_primary_blocks_nothing(cluster: SimCluster) -> None:
     await begin(cluster)
     await asyncio.sleep(3.0)
@@ -403,6 +418,7 @@ STORIES = (
     (replica_restarts_while_its_agent_is_down, ELECTING),
     (other_replica_restarts_just_before_the_election, ELECTING),
     (candidate_restarts_just_before_the_election, ELECTING),
+    (replica_restarts_while_a_crashed_primary_is_still_reported, ELECTING),
     (quick_restart_beside_the_primary_blocks_nothing, ELECTING),
     (drain_does_not_lift_the_block, ELECTING),
     (successor_dies_before_its_promotion, ELECTING),

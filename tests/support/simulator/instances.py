@@ -167,6 +167,11 @@ class SimInstance(SimProgram):
     async def start_id(self) -> str:
         return f"start-{self._database.quick_restarts.get(self._server, 0)}"
 
+    async def knows_its_position(self) -> bool:
+        """Return whether a primary really runs, from which this replica can stream."""
+        running = (one for host in self._world.hosts.values() for one in host.active.values())
+        return any(one.is_primary for one in running)
+
     def _record(self, action: str) -> Notice | None:
         notice = self._agent.siblings(self._resource).notice
         self._database.actions.append((self._server, action, notice))

@@ -210,3 +210,23 @@ def test_a_refused_last_primary_is_promoted_again(lab: LabUnderTest, is_forced: 
     has_replicas(lab, 2)
     assert len(events("resource_start_failed")) == 1
     (lab.directory / "shared/enough").touch()
+
+
+def test_a_restarted_replica_counts_only_after_it_has_streamed(lab: LabUnderTest) -> None:
+    """The owner reports a primary throughout, but the replica cannot reach it."""
+
+    def has_followed() -> bool:
+        attributes = lab.records().attributes["n3"]
+        return "followed-pg-server" in attributes.in_boot(lab.server("n3")["bootId"])
+
+    start_example(lab)
+    eventually(has_followed, "n3 follows", WAIT_S)
+    lab.output("n3", "ip", "route", "add", "blackhole", ADDRESS)
+    as_postgres(lab, "n3", f"{PROGRAMS}/pg_ctl", "restart", "-l", "/dev/null")
+    eventually(lambda: roles(lab) == "RPR" and not has_followed(), "it is noticed", WAIT_S)
+    before = len(acknowledged(lab))
+    eventually(lambda: len(acknowledged(lab)) > before + 20, "the primary goes on", WAIT_S)
+    assert not has_followed()
+    lab.output("n3", "ip", "route", "del", "blackhole", ADDRESS)
+    eventually(has_followed, "n3 follows again", WAIT_S)
+    (lab.directory / "shared/enough").touch()
