@@ -448,7 +448,7 @@ class PromotableType(ResourceType):
         return ""
 
     async def knows_its_position(self, place: ResourceContext) -> bool:  # noqa: ARG002
-        """Return whether this replica would tell an election how much it has. Never raises."""
+        """Return whether an election would learn how much this replica has. Raises `HostError`."""
         return True
 
     @abstractmethod

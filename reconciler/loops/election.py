@@ -7,14 +7,15 @@ from reconciler.decide.servers.membership import session_proven
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.crm_tools import store_change
 from reconciler.loops.state import AgentState
+from reconciler.ports.host import HostError
 from reconciler.ports.roles import Promotes
 
 _ANY_START = "true"
-ASK_EVERY_S = 0.5
+FIRST_BACKOFF_S, MAX_BACKOFF_S = 0.25, 4.0
 
 
 class ElectionFacts:
-    """`has_followed` means that this server's replica has run beside a primary since its start.
+    """`has_followed` means that this server's replica has streamed from a primary since its start.
 
     The status report carries it. An attribute only preserves it through a restart of the agent.
     Its value identifies the replica's start, or is `_ANY_START` if the driver cannot tell.
@@ -22,21 +23,24 @@ class ElectionFacts:
 
     def __init__(self, state: AgentState, group: str, resource: str) -> None:
         self._state, self._group, self._resource = state, group, resource
-        self.has_followed, self._is_adopted = False, False
-        self._start_id, self._asked_at = "", float("-inf")
+        self._start_id = ""
         self._changes = 0  # of the role or the start, which outdate a query in progress
+        self._forget(is_adopted=False)
+
+    def _forget(self, *, is_adopted: bool) -> None:
+        self.has_followed, self._is_adopted, self._has_warned = False, is_adopted, False
+        self._ask_at, self._backoff_s = float("-inf"), FIRST_BACKOFF_S
+        self._changes += 1
 
     def note_start(self, start_id: str) -> None:
         """Notice a restart that fell between two monitor actions, and so changed no role."""
         if start_id and self._start_id not in ("", start_id):
-            self.has_followed, self._is_adopted = False, False
-            self._changes += 1
+            self._forget(is_adopted=False)
             self._state.wake()
         self._start_id = start_id or self._start_id
 
     def role_has_changed(self, old: InstanceRole) -> None:
-        self.has_followed, self._is_adopted = False, old is InstanceRole.UNKNOWN
-        self._changes += 1
+        self._forget(is_adopted=old is InstanceRole.UNKNOWN)
 
     async def review(self, snapshot: Snapshot, role: InstanceRole, driver: Promotes) -> bool:
         """Update the facts. Return whether `snapshot` may have become outdated meanwhile."""
@@ -44,8 +48,7 @@ class ElectionFacts:
         if not election.elects(snapshot, group) or role is InstanceRole.UNKNOWN:
             return False
         stored = instances.attributes_of(snapshot, me).get(name)
-        value = self._start_id or _ANY_START
-        is_stored = stored in (_ANY_START, value)
+        is_stored = stored in (_ANY_START, self._start_id)
         is_led = instances.has_live_owner(snapshot, group)
         follows = is_led and instances.follows_a_primary(snapshot, group)
         is_new = role is InstanceRole.REPLICA and not self.has_followed
@@ -54,7 +57,8 @@ class ElectionFacts:
             self.has_followed = True
             self._state.wake()
         changes = []
-        if stored != (wanted := value if self.has_followed else None):
+        wanted = (self._start_id or _ANY_START) if self.has_followed else None
+        if stored != wanted:
             changes.append(Change(me, name, wanted, kept=False))
         if role is InstanceRole.PRIMARY:
             score = f"master-{self._resource}"
@@ -68,8 +72,22 @@ class ElectionFacts:
 
     async def _has_caught_up(self, driver: Promotes) -> bool:
         """Ask the replica, because the owner still reports a primary that has just crashed."""
-        now, changes = self._state.clock.now(), self._changes
-        if now - self._asked_at < ASK_EVERY_S:
+        clock = self._state.clock
+        if clock.now() < self._ask_at:
             return False
-        self._asked_at = now
-        return await driver.knows_its_position() and changes == self._changes
+        self.note_start(await driver.start_id())
+        changes = self._changes
+        try:
+            is_known = await driver.knows_its_position()
+        except HostError as error:
+            is_known = False
+            if not self._has_warned:
+                self._has_warned, group, resource = True, self._group, self._resource
+                self._state.events.emit(
+                    "replica_position_unknown", group=group, resource=resource, reason=str(error)
+                )
+        if changes != self._changes:
+            return False
+        self._ask_at = clock.now() + self._backoff_s
+        self._backoff_s = min(2 * self._backoff_s, MAX_BACKOFF_S)
+        return is_known

@@ -51,7 +51,7 @@ class Promotes(Driver, Protocol):
         ...
 
     async def knows_its_position(self) -> bool:
-        """Return whether this replica would tell an election how much it has. False if unsure."""
+        """Return whether an election would learn how much this replica has. Raises `HostError`."""
         ...
 
     async def run_action(self, action: str, permit: Permit, on_start: OnStart = None) -> None:

@@ -6,7 +6,14 @@ from reconciler.plugin import Place
 from reconciler.ports.host import HostError
 from reconciler.resources._ocf_state import read_text
 
-QUERY_TIMEOUT_S = 5.0
+QUERY_TIMEOUT_S = 3.0
+_DEFAULTS = {
+    "system_user": "postgres",
+    "bindir": "/usr/bin",
+    "pghost": "/var/run/postgresql",
+    "pgport": "5432",
+}
+CONNECTION_PARAMETERS = (*_DEFAULTS, "pgdata", "datadir")
 _HAS_STREAMED = "SELECT pg_last_wal_receive_lsn() >= pg_last_wal_replay_lsn()"
 
 
@@ -42,13 +49,22 @@ async def has_streamed(place: Place, settings: Mapping[str, str]) -> bool:
     """Return whether the position that PAF's election reads covers all that the replica has.
 
     After a start it is that of the WAL segment's beginning, until a primary has sent the rest.
+    Raises `HostError`.
     """
-    psql = (f"{settings.get('bindir', '/usr/bin')}/psql", "-XAtw", "--dbname", "postgres")
-    where = ("--host", settings.get("pghost", ""), "--port", settings.get("pgport", "5432"))
-    as_owner = ("runuser", "--user", settings.get("system_user", "postgres"), "--")
-    command = (*as_owner, *psql, *where, "--command", _HAS_STREAMED)
-    try:
-        code, output = await place.host.daemons.run(command, QUERY_TIMEOUT_S)
-    except HostError:
-        return False
-    return code == 0 and "t" in output.splitlines()
+    given = {**_DEFAULTS, **{name: value for name, value in settings.items() if value}}
+    # A kill of `runuser` would leave its child running.
+    limit = ("timeout", "--signal", "KILL", str(QUERY_TIMEOUT_S))
+    psql = (
+        f"{given['bindir']}/psql",
+        "-XAtw",
+        "--host",
+        given["pghost"],
+        "--port",
+        given["pgport"],
+    )
+    query = ("--dbname", "postgres", "--command", _HAS_STREAMED)
+    command = ("runuser", "--user", given["system_user"], "--", *limit, *psql, *query)
+    code, output = await place.host.daemons.run(command, QUERY_TIMEOUT_S + 2.0)
+    if code:
+        raise HostError(f"{psql[0]}: {output.strip()[-300:] or code}")
+    return "t" in output.splitlines()

@@ -483,6 +483,9 @@ class Ocf(OcfFields):
     async def knows_its_position(self, place: Place) -> bool:
         if not self.elects_among_replicas:
             return True
+        for name in _ocf_postgres.CONNECTION_PARAMETERS:
+            if not isinstance(self.parameters.get(name, ""), str):
+                raise HostError(f"the parameter {name} must not be a secret")
         return await _ocf_postgres.has_streamed(place, await self._settings(place))
 
     async def run_action(

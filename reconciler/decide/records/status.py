@@ -22,7 +22,7 @@ class ResourceStatus(Record):
     restarts: int = 0
     repairs: int = 0
     role: str | None = None  # an `InstanceRole`, for the instance of a promotable resource
-    has_followed: bool | None = None  # it has run beside a primary since its start
+    has_followed: bool | None = None  # it has streamed from a primary since its start
 
 
 class Retry(Record):

@@ -118,6 +118,12 @@ EVENTS: tuple[EventType, ...] = (
         "Read the reason, and check that the instance follows the primary.",
     ),
     warning(
+        "replica_position_unknown",
+        "group resource reason",
+        "A replica cannot be asked for its position. Until it answers, it can block a failover.",
+        "Read the reason, and check the resource's parameters.",
+    ),
+    warning(
         "instance_not_answering",
         "group servers",
         "These servers did not answer during a change of roles. It continues without them, and "

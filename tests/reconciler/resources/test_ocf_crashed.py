@@ -8,7 +8,7 @@ import pytest
 from reconciler.binding import BoundDriver
 from reconciler.decide.records.agent_metadata import AgentParameter
 from reconciler.ports.driver import ResourceError, ResourceState
-from reconciler.ports.host import RunnerState, RunnerView
+from reconciler.ports.host import HostError, RunnerState, RunnerView
 from reconciler.ports.probes import Sample
 from specs.instances import action_name
 from tests.support.resources.memory_host import DUMMY, MemoryHost
@@ -85,6 +85,29 @@ async def test_a_start_is_identified_by_the_postmasters_file(parameters: dict[st
     assert await driver.start_id() == ""
     await host.daemons.write("/d/postmaster.pid", "77\n/d\n1799\n5432\n/tmp\n*\n  81  3\nstandby\n")
     assert await driver.start_id() == "77-1799-81-3"
+
+
+@pytest.mark.parametrize(
+    ("answer", "expected"),
+    [
+        ((0, "a warning\nt\n"), True),
+        ((0, "f\n"), False),
+        ((0, "\n"), False),
+        ((2, "refused"), None),
+    ],
+)
+async def test_a_replica_is_asked_for_its_position(answer, expected, monkeypatch) -> None:
+    host, commands = MemoryHost(), []
+    driver = await crashed(host, PAF, parameters={"pgport": "5433", "bindir": ""})
+
+    async def run(command, timeout_s):
+        commands.append(" ".join(command))
+        return answer
+
+    monkeypatch.setattr(host.daemons, "run", run)
+    with pytest.raises(HostError, match="refused") if expected is None else nullcontext():
+        assert await driver.knows_its_position() is expected
+    assert "/usr/bin/psql -XAtw --host /var/run/postgresql --port 5433" in commands[0]
 
 
 @pytest.mark.parametrize(("agent", "runs"), [("linbit:drbd", "primary-replica"), (PAF, "once")])

@@ -12,6 +12,7 @@ from tests.simulation.roles.steps import (
     change_group,
     failed_on,
     kill,
+    lines_since,
     place,
     promote_by_hand,
     reach,
@@ -169,6 +170,18 @@ async def replica_restarts_while_a_crashed_primary_is_still_reported(cluster: Si
     await confirm_fence(cluster, "n1")
     await until_told(cluster, "the replica on n3 has restarted")
     await stays(cluster, lambda: "P" in roles(cluster), "a primary", 20.0)
+
+
+async def failing_query_of_a_position_is_reported_once(cluster: SimCluster) -> None:
+    cluster.world.database.refuses_queries.add("n3")
+    await begin(cluster)
+    await asyncio.sleep(60.0)
+    told = lines_since(cluster, 0, "n3 replica_position_unknown")
+    expect(len(told) == 1, f"one warning: {told}")
+    cluster.world.database.refuses_queries.clear()
+    await asyncio.sleep(6.0)
+    cluster.set_power("n1", False)
+    await reach(cluster, "RPR", "n2")
 
 
 async def quick_restart_beside_the_primary_blocks_nothing(cluster: SimCluster) -> None:
@@ -419,6 +432,7 @@ STORIES = (
     (other_replica_restarts_just_before_the_election, ELECTING),
     (candidate_restarts_just_before_the_election, ELECTING),
     (replica_restarts_while_a_crashed_primary_is_still_reported, ELECTING),
+    (failing_query_of_a_position_is_reported_once, ELECTING),
     (quick_restart_beside_the_primary_blocks_nothing, ELECTING),
     (drain_does_not_lift_the_block, ELECTING),
     (successor_dies_before_its_promotion, ELECTING),

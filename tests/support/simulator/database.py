@@ -25,12 +25,14 @@ class Database:
     `follows`: unless None, a promotion records its server in an attribute, as the Redis agent does,
     and this maps each replica to the server that it has read there in `post-promote`.
     `quick_restarts`: how often an instance was restarted by hand between two monitor actions.
+    `refuses_queries`: on these servers the query for the replica's position fails.
     `actions` records (server, action, notice) at the beginning of each.
     """
 
     scores: dict[str, str | None] = field(default_factory=dict)
     positions: dict[str, int] = field(default_factory=dict)
     quick_restarts: dict[str, int] = field(default_factory=dict)
+    refuses_queries: set[str] = field(default_factory=set)
     hangs: set[tuple[str, str]] = field(default_factory=set)
     late_s: dict[str, float] = field(default_factory=dict)
     action_s: dict[str, float] = field(default_factory=dict)

@@ -16,6 +16,7 @@ from reconciler.decide.roles.changes import Notice
 from reconciler.loops.crm_tools import CrmTools
 from reconciler.loops.state import AgentState
 from reconciler.ports.driver import Driver, Observation, Permit, ResourceError, ResourceState
+from reconciler.ports.host import HostError
 from reconciler.ports.roles import OnStart, RoleTiming, Siblings
 from specs.instances import PROMOTABLE
 from specs.resource import Resource
@@ -169,6 +170,8 @@ class SimInstance(SimProgram):
 
     async def knows_its_position(self) -> bool:
         """Return whether a primary really runs, from which this replica can stream."""
+        if self._server in self._database.refuses_queries:
+            raise HostError("the query failed")
         running = (one for host in self._world.hosts.values() for one in host.active.values())
         return any(one.is_primary for one in running)
 
