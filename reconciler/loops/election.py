@@ -76,18 +76,19 @@ class ElectionFacts:
         if clock.now() < self._ask_at:
             return False
         self.note_start(await driver.start_id())
-        changes = self._changes
+        changes, is_known, problem = self._changes, False, ""
         try:
             is_known = await driver.knows_its_position()
         except HostError as error:
-            is_known = False
-            if not self._has_warned:
-                self._has_warned, group, resource = True, self._group, self._resource
-                self._state.events.emit(
-                    "replica_position_unknown", group=group, resource=resource, reason=str(error)
-                )
+            problem = str(error)
         if changes != self._changes:
             return False
+        # The first queries may find the database still starting.
+        if problem and self._backoff_s == MAX_BACKOFF_S and not self._has_warned:
+            self._has_warned, group, resource = True, self._group, self._resource
+            self._state.events.emit(
+                "replica_position_unknown", group=group, resource=resource, reason=problem
+            )
         self._ask_at = clock.now() + self._backoff_s
         self._backoff_s = min(2 * self._backoff_s, MAX_BACKOFF_S)
         return is_known

@@ -7,6 +7,7 @@ from reconciler.ports.host import HostError
 from reconciler.resources._ocf_state import read_text
 
 QUERY_TIMEOUT_S = 3.0
+_KILLED = 137
 _DEFAULTS = {
     "system_user": "postgres",
     "bindir": "/usr/bin",
@@ -65,6 +66,8 @@ async def has_streamed(place: Place, settings: Mapping[str, str]) -> bool:
     query = ("--dbname", "postgres", "--command", _HAS_STREAMED)
     command = ("runuser", "--user", given["system_user"], "--", *limit, *psql, *query)
     code, output = await place.host.daemons.run(command, QUERY_TIMEOUT_S + 2.0)
+    if code == _KILLED:
+        raise HostError(f"{psql[0]} did not answer within {QUERY_TIMEOUT_S:g} s")
     if code:
         raise HostError(f"{psql[0]}: {output.strip()[-300:] or code}")
     return "t" in output.splitlines()
