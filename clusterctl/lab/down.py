@@ -14,6 +14,7 @@ from clusterctl.lab import fuse, loops, plan, power
 from clusterctl.lab.root import ROOT_CGROUP
 
 KILL_TIMEOUT_S = 15.0
+INTERFACES = Path("/sys/class/net")
 MADE = ("servers", "bmc", "secrets", "shared", "specs", "log")
 FILES = ("control.sock", "context.yaml", "root.json", "lab.json")
 MARKER = ".clusterctl-lab"  # says that the directories of MADE are a lab's, so may be deleted
@@ -96,9 +97,12 @@ def _remove_cgroup(cgroup: Path) -> None:
 
 
 def _delete_link(name: str) -> None:
-    if not Path(f"/sys/class/net/{name}").exists():
-        return
-    subprocess.run(["ip", "link", "delete", name], capture_output=True, timeout=15, check=False)
-    # it may have gone by itself meanwhile, with the network namespace of its other end
-    if Path(f"/sys/class/net/{name}").exists():
-        raise plan.LabError(f"the network interface {name} cannot be deleted")
+    """Delete a veth end. The kernel may be removing it already, with its peer's namespace."""
+    deadline, reason = time.monotonic() + KILL_TIMEOUT_S, ""
+    while (INTERFACES / name).exists():
+        if time.monotonic() > deadline:
+            raise plan.LabError(f"the network interface {name} cannot be deleted: {reason}")
+        command = ["ip", "link", "delete", name]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=15, check=False)
+        reason = done.stderr.strip() or "it still exists"
+        time.sleep(0.05)
