@@ -48,7 +48,7 @@ from reconciler.ports.jobs import JobRecords
 from reconciler.ports.mirrors import MirrorRecords, NoRecords
 from reconciler.ports.power import FenceDevice, FenceError, PowerOffReport, PowerState, SelfTest
 from reconciler.ports.probes import Probes, ProbeUnavailable, Sample
-from reconciler.ports.roles import OnStart, RoleTiming, Siblings
+from reconciler.ports.roles import ANY_START, OnStart, RoleTiming, Siblings
 from reconciler.ports.strays import Stray
 from reconciler.secret_source import SecretSource, SecretUnavailable
 from specs.declaration import field, group_field, live_field, monitor_field, resource_field
@@ -444,8 +444,8 @@ class PromotableType(ResourceType):
         """Run the monitor now, and return the instance's role."""
 
     async def start_id(self, place: ResourceContext) -> str:  # noqa: ARG002
-        """Return a value that changes with each start; "" if unknown. Never raises."""
-        return ""
+        """Return a value that changes with each start; "" if unreadable. Never raises."""
+        return ANY_START
 
     async def knows_its_position(self, place: ResourceContext) -> bool:  # noqa: ARG002
         """Return whether an election would learn how much this replica has. Raises `HostError`."""

@@ -8,36 +8,43 @@ from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.crm_tools import store_change
 from reconciler.loops.state import AgentState
 from reconciler.ports.host import HostError
-from reconciler.ports.roles import Promotes
+from reconciler.ports.roles import ANY_START, Promotes
 
-_ANY_START = "true"
 FIRST_BACKOFF_S, MAX_BACKOFF_S = 0.25, 4.0
 
 
 class ElectionFacts:
-    """`has_followed` means that this server's replica has streamed from a primary since its start.
+    """Tracks whether this server's replica has streamed from a primary since its start.
 
-    The status report carries it. An attribute only preserves it through a restart of the agent.
-    Its value identifies the replica's start, or is `_ANY_START` if the driver cannot tell.
+    The status report carries that. An attribute only preserves it through a restart of the agent.
+    Its value is the replica's `start_id`.
     """
 
     def __init__(self, state: AgentState, group: str, resource: str) -> None:
         self._state, self._group, self._resource = state, group, resource
-        self._start_id = ""
+        self._start_id, self._is_start_unreadable = "", False
         self._changes = 0  # of the role or the start, which outdate a query in progress
         self._forget(is_adopted=False)
 
+    @property
+    def has_followed(self) -> bool:
+        """Return False also while a restart cannot be ruled out."""
+        return self._has_followed and not self._is_start_unreadable
+
     def _forget(self, *, is_adopted: bool) -> None:
-        self.has_followed, self._is_adopted, self._has_warned = False, is_adopted, False
+        self._has_followed, self._is_adopted, self._has_warned = False, is_adopted, False
         self._ask_at, self._backoff_s = float("-inf"), FIRST_BACKOFF_S
         self._changes += 1
 
     def note_start(self, start_id: str) -> None:
         """Notice a restart that fell between two monitor actions, and so changed no role."""
+        had_followed = self.has_followed
         if start_id and self._start_id not in ("", start_id):
             self._forget(is_adopted=False)
             self._state.wake()
-        self._start_id = start_id or self._start_id
+        self._start_id, self._is_start_unreadable = start_id or self._start_id, not start_id
+        if self.has_followed != had_followed:
+            self._state.wake()
 
     def role_has_changed(self, old: InstanceRole) -> None:
         self._forget(is_adopted=old is InstanceRole.UNKNOWN)
@@ -48,16 +55,16 @@ class ElectionFacts:
         if not election.elects(snapshot, group) or role is InstanceRole.UNKNOWN:
             return False
         stored = instances.attributes_of(snapshot, me).get(name)
-        is_stored = stored in (_ANY_START, self._start_id)
+        is_stored = stored in (ANY_START, self._start_id)
         is_led = instances.has_live_owner(snapshot, group)
         follows = is_led and instances.follows_a_primary(snapshot, group)
         is_new = role is InstanceRole.REPLICA and not self.has_followed
-        is_known = self._is_adopted and is_stored
+        is_known = self._is_adopted and is_stored and not self._has_followed
         if is_new and (is_known or (follows and await self._has_caught_up(driver))):
-            self.has_followed = True
+            self._has_followed = True
             self._state.wake()
         changes = []
-        wanted = (self._start_id or _ANY_START) if self.has_followed else None
+        wanted = (self._start_id or ANY_START) if self._has_followed else None
         if stored != wanted:
             changes.append(Change(me, name, wanted, kept=False))
         if role is InstanceRole.PRIMARY:
@@ -83,6 +90,8 @@ class ElectionFacts:
             problem = str(error)
         if changes != self._changes:
             return False
+        if self._is_start_unreadable:
+            is_known, problem = False, problem or "its PID file cannot be read"
         # The first queries may find the database still starting.
         if problem and self._backoff_s == MAX_BACKOFF_S and not self._has_warned:
             self._has_warned, group, resource = True, self._group, self._resource

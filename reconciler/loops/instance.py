@@ -214,7 +214,7 @@ class Instance:
                     reason=str(error),
                 )
             if notice.stage is Stage.PRE:
-                # PAF has just read the position for its election, possibly from a new process.
+                # Before a promotion, PAF has just read the position, possibly from a new process.
                 self.election.note_start(await self.driver.start_id())
             if notice.stage is Stage.POST and notice.operation in ("start", "promote"):
                 self._checked_at = float("-inf")  # the monitor sets the new scores

@@ -10,6 +10,8 @@ from reconciler.ports.driver import Driver, Permit
 
 OnStart = Callable[[], Awaitable[None]] | None
 """Is awaited as soon as the process of an action exists."""
+ANY_START = "true"
+"""The `start_id` of a resource type that cannot distinguish the starts of an instance."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +49,10 @@ class Promotes(Driver, Protocol):
         ...
 
     async def start_id(self) -> str:
-        """Return a value that changes whenever the instance starts, also by hand; "" if unknown."""
+        """Return a value that changes whenever the instance starts, also by hand.
+
+        It is "" while it cannot be read; the instance then counts as restarted.
+        """
         ...
 
     async def knows_its_position(self) -> bool:

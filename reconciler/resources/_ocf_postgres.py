@@ -28,7 +28,7 @@ async def _postmaster_file(place: Place, settings: Mapping[str, str]) -> list[st
 
 
 async def start_id(place: Place, settings: Mapping[str, str]) -> str:
-    """Return the PID, the start time and the shared memory segment; "" if it does not run."""
+    """Return the PID, the start time and the shared memory segment; "" if they are unknown."""
     lines = await _postmaster_file(place, settings)
     # A crash of one backend replaces only the shared memory.
     return "-".join((lines[0], lines[2], *lines[6].split())) if len(lines) > 6 else ""

@@ -4,7 +4,7 @@ import asyncio
 from dataclasses import replace
 
 from reconciler.decide.records import OperationKind
-from reconciler.decide.records.roles import RoleChange
+from reconciler.decide.records.roles import RoleChange, Stage
 from tests.simulation.roles.steps import (
     ROLES,
     actions,
@@ -155,6 +155,53 @@ async def other_replica_restarts_just_before_the_election(cluster: SimCluster) -
 
 async def candidate_restarts_just_before_the_election(cluster: SimCluster) -> None:
     await _restart_just_before_the_election(cluster, "n2")
+
+
+async def _until_the_position_is_read(cluster: SimCluster, server: str) -> None:
+    """Return during that server's `pre-promote`. It ends last, so no status report follows it."""
+    await begin(cluster)
+    await asyncio.sleep(3.0)
+    database = cluster.world.database
+    database.slow_notify_s[server] = 1.0
+    database.actions.clear()
+    cluster.world.hosts["n1"].bmc = "dead"
+    cluster.set_power("n1", False)
+    await confirm_fence(cluster, "n1")
+
+    def is_notified() -> bool:
+        notices = [n for s, action, n in database.actions if (s, action) == (server, "notify")]
+        return any(n and (n.stage, n.operation) == (Stage.PRE, "promote") for n in notices)
+
+    await until(cluster, is_notified, f"pre-promote on {server}", every_s=0.01)
+
+
+async def candidate_restarts_during_the_election(cluster: SimCluster) -> None:
+    await _until_the_position_is_read(cluster, "n2")
+    cluster.world.database.quick_restarts["n2"] = 1
+    await stays(cluster, lambda: "promote n2" in actions(cluster), "no promotion", 20.0)
+    await until_told(cluster, "the replica on n2 has restarted")
+
+
+async def start_is_unreadable_during_the_election(cluster: SimCluster) -> None:
+    await _until_the_position_is_read(cluster, "n3")
+    cluster.world.database.unreadable_starts.add("n3")
+    await stays(cluster, lambda: "promote n2" in actions(cluster), "no promotion", 20.0)
+    expect(blocked(cluster), "the group is blocked")
+
+
+async def start_is_unreadable_for_a_while(cluster: SimCluster) -> None:
+    """The block ends by itself when the file shows that the replica has kept running."""
+    await begin(cluster)
+    await asyncio.sleep(3.0)
+    cluster.world.database.unreadable_starts.add("n3")
+    await until(cluster, lambda: lines_since(cluster, 0, "n3 replica_position_unknown"), "an event")
+    cluster.world.hosts["n1"].bmc = "dead"
+    cluster.set_power("n1", False)
+    await confirm_fence(cluster, "n1")
+    await stays(cluster, lambda: "promote n2" in actions(cluster), "no promotion", 20.0)
+    expect(blocked(cluster), "the group is blocked")
+    cluster.world.database.unreadable_starts.clear()
+    await reach(cluster, "-PR", "n2")
 
 
 async def replica_restarts_while_a_crashed_primary_is_still_reported(cluster: SimCluster) -> None:
@@ -431,6 +478,9 @@ STORIES = (
     (replica_restarts_while_its_agent_is_down, ELECTING),
     (other_replica_restarts_just_before_the_election, ELECTING),
     (candidate_restarts_just_before_the_election, ELECTING),
+    (candidate_restarts_during_the_election, ELECTING),
+    (start_is_unreadable_during_the_election, ELECTING),
+    (start_is_unreadable_for_a_while, ELECTING),
     (replica_restarts_while_a_crashed_primary_is_still_reported, ELECTING),
     (failing_query_of_a_position_is_reported_once, ELECTING),
     (quick_restart_beside_the_primary_blocks_nothing, ELECTING),

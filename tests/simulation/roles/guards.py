@@ -13,6 +13,7 @@ from reconciler.decide.roles.derived import RoleSpec
 from reconciler.decide.roles.first_primary import due_marks
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops import group_slots, instance, role_drivers
+from reconciler.loops.election import ElectionFacts
 from reconciler.loops.roles import Roles
 from reconciler.loops.start_order import levels
 from reconciler.ports.driver import Observation, ResourceState
@@ -98,6 +99,23 @@ def no_monitor_before_a_promotion(patch: Patch) -> None:
 def no_doubt_about_an_election(patch: Patch) -> None:
     """With PAF, a lost primary is replaced only if its replicas have all kept running."""
     patch.setattr("reconciler.decide.roles.election.elects", lambda *_: False)
+
+
+def no_notice_of_a_quick_restart(patch: Patch) -> None:
+    """A PAF replica that restarts between two monitor actions counts as restarted."""
+    patch.setattr(ElectionFacts, "note_start", lambda *_: None)
+
+
+def no_doubt_about_an_unreadable_start(patch: Patch) -> None:
+    """So does one whose PID file cannot be read."""
+    note_start = ElectionFacts.note_start
+    patch.setattr(ElectionFacts, "note_start", lambda self, new: new and note_start(self, new))
+
+
+def no_check_of_the_own_restart(patch: Patch) -> None:
+    """The candidate checks its own replica for a restart right before the promotion."""
+    judge = instance.why_promotion_is_unsafe
+    patch.setattr(instance, judge.__name__, lambda *given, **_: judge(*given, has_restarted=False))
 
 
 def no_wait_for_starting_replicas(patch: Patch) -> None:
@@ -283,6 +301,21 @@ GUARDS = (
     (
         no_doubt_about_an_election,
         elections.replica_has_restarted_since_the_loss,
+        elections.ELECTING,
+    ),
+    (
+        no_notice_of_a_quick_restart,
+        elections.replica_restarts_between_two_monitor_actions,
+        elections.ELECTING,
+    ),
+    (
+        no_doubt_about_an_unreadable_start,
+        elections.start_is_unreadable_during_the_election,
+        elections.ELECTING,
+    ),
+    (
+        no_check_of_the_own_restart,
+        elections.candidate_restarts_during_the_election,
         elections.ELECTING,
     ),
     (no_memory_of_a_rival, elections.replica_was_promoted_while_its_agent_restarted, ROLES),

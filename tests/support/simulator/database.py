@@ -26,6 +26,8 @@ class Database:
     and this maps each replica to the server that it has read there in `post-promote`.
     `quick_restarts`: how often an instance was restarted by hand between two monitor actions.
     `refuses_queries`: on these servers the query for the replica's position fails.
+    `unreadable_starts`: on these servers the PID file cannot be read.
+    `slow_notify_s`: on these servers a notification takes this long.
     `actions` records (server, action, notice) at the beginning of each.
     """
 
@@ -33,6 +35,8 @@ class Database:
     positions: dict[str, int] = field(default_factory=dict)
     quick_restarts: dict[str, int] = field(default_factory=dict)
     refuses_queries: set[str] = field(default_factory=set)
+    unreadable_starts: set[str] = field(default_factory=set)
+    slow_notify_s: dict[str, float] = field(default_factory=dict)
     hangs: set[tuple[str, str]] = field(default_factory=set)
     late_s: dict[str, float] = field(default_factory=dict)
     action_s: dict[str, float] = field(default_factory=dict)

@@ -166,6 +166,8 @@ class SimInstance(SimProgram):
         return InstanceRole.PRIMARY if running.is_primary else InstanceRole.REPLICA
 
     async def start_id(self) -> str:
+        if self._server in self._database.unreadable_starts:
+            return ""
         return f"start-{self._database.quick_restarts.get(self._server, 0)}"
 
     async def knows_its_position(self) -> bool:
@@ -192,6 +194,8 @@ class SimInstance(SimProgram):
         if action == "promote" and self._server in database.patient:
             await asyncio.Event().wait()
         took = database.action_s.get(action, 0.01 + self._world.rng.random() * 0.05)
+        if action == "notify":
+            took = database.slow_notify_s.get(self._server, took)
         if action == "promote" and self._server in database.late_s:
             self._later(database.late_s[self._server], _Action(self._running), action)
             took = 2 * TIMEOUT_S
