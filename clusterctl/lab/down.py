@@ -103,6 +103,9 @@ def _delete_link(name: str) -> None:
         if time.monotonic() > deadline:
             raise plan.LabError(f"the network interface {name} cannot be deleted: {reason}")
         command = ["ip", "link", "delete", name]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=15, check=False)
-        reason = done.stderr.strip() or "it still exists"
+        try:
+            done = subprocess.run(command, capture_output=True, text=True, timeout=15, check=False)
+            reason = done.stderr.strip() or "it still exists"
+        except subprocess.TimeoutExpired as error:
+            reason = str(error)
         time.sleep(0.05)

@@ -8,7 +8,7 @@ from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.crm_tools import store_change
 from reconciler.loops.state import AgentState
 from reconciler.ports.host import HostError
-from reconciler.ports.roles import ANY_START, Promotes
+from reconciler.ports.roles import Promotes
 
 FIRST_BACKOFF_S, MAX_BACKOFF_S = 0.25, 4.0
 
@@ -32,9 +32,12 @@ class ElectionFacts:
         return self._has_followed and not self._is_start_unreadable
 
     def _forget(self, *, is_adopted: bool) -> None:
-        self._has_followed, self._is_adopted, self._has_warned = False, is_adopted, False
-        self._ask_at, self._backoff_s = float("-inf"), FIRST_BACKOFF_S
+        self._has_followed, self._is_adopted = False, is_adopted
         self._changes += 1
+        self._reset_backoff()
+
+    def _reset_backoff(self) -> None:
+        self._ask_at, self._backoff_s, self._has_warned = float("-inf"), FIRST_BACKOFF_S, False
 
     def note_start(self, start_id: str) -> None:
         """Notice a restart that fell between two monitor actions, and so changed no role."""
@@ -44,6 +47,7 @@ class ElectionFacts:
             self._state.wake()
         self._start_id, self._is_start_unreadable = start_id or self._start_id, not start_id
         if self.has_followed != had_followed:
+            self._reset_backoff()
             self._state.wake()
 
     def role_has_changed(self, old: InstanceRole) -> None:
@@ -55,17 +59,20 @@ class ElectionFacts:
         if not election.elects(snapshot, group) or role is InstanceRole.UNKNOWN:
             return False
         stored = instances.attributes_of(snapshot, me).get(name)
-        is_stored = stored in (ANY_START, self._start_id)
         is_led = instances.has_live_owner(snapshot, group)
         follows = is_led and instances.follows_a_primary(snapshot, group)
         is_new = role is InstanceRole.REPLICA and not self.has_followed
-        is_known = self._is_adopted and is_stored and not self._has_followed
-        if is_new and (is_known or (follows and await self._has_caught_up(driver))):
+        is_known = self._is_adopted and stored == self._start_id and not self._has_followed
+        # Without a primary, the query only serves to report an unreadable start.
+        asks = is_new and (follows or self._is_start_unreadable)
+        if (is_new and is_known) or (asks and await self._has_caught_up(driver) and follows):
             self._has_followed = True
             self._state.wake()
         changes = []
-        wanted = (self._start_id or ANY_START) if self._has_followed else None
-        if stored != wanted:
+        wanted = self._start_id if self._has_followed else None
+        # A restarted agent keeps the attribute until it can compare it with the replica's start.
+        is_undecided = is_new and self._is_adopted and not self._start_id
+        if stored != wanted and not is_undecided:
             changes.append(Change(me, name, wanted, kept=False))
         if role is InstanceRole.PRIMARY:
             score = f"master-{self._resource}"
@@ -73,9 +80,9 @@ class ElectionFacts:
                 Change(s, score, None, True) for s in election.stale_scores(snapshot, group)
             ]
         if not changes or not session_proven(snapshot):
-            return is_new and follows
+            return asks
         is_written = not await store_change(self._state, snapshot, self._resource, changes[0])
-        return is_written or (is_new and follows)
+        return is_written or asks
 
     async def _has_caught_up(self, driver: Promotes) -> bool:
         """Ask the replica, because the owner still reports a primary that has just crashed."""

@@ -20,7 +20,7 @@ from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.probes import Sample
 from reconciler.ports.processes import Footprint
 from reconciler.ports.resource_agents import ROOT, AgentCall, Heard
-from reconciler.ports.roles import OnStart, RoleTiming
+from reconciler.ports.roles import ANY_START, OnStart, RoleTiming
 from reconciler.ports.strays import Stray
 from reconciler.resources import _adopting, _ocf_actions, _ocf_data, _ocf_postgres
 from reconciler.resources._checks import refuse_newer
@@ -477,7 +477,7 @@ class Ocf(OcfFields):
 
     async def start_id(self, place: Place) -> str:
         if not self.elects_among_replicas:
-            return ""
+            return ANY_START
         return await _ocf_postgres.start_id(place, await self._settings(place))
 
     async def knows_its_position(self, place: Place) -> bool:

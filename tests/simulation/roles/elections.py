@@ -175,33 +175,55 @@ async def _until_the_position_is_read(cluster: SimCluster, server: str) -> None:
     await until(cluster, is_notified, f"pre-promote on {server}", every_s=0.01)
 
 
+async def _nobody_is_promoted(cluster: SimCluster) -> None:
+    await asyncio.sleep(20.0)
+    tries = [one for one in actions(cluster) if one.startswith("promote")]
+    expect(not tries, f"nobody is promoted: {tries}")
+    expect(blocked(cluster), "the group is blocked")
+
+
 async def candidate_restarts_during_the_election(cluster: SimCluster) -> None:
     await _until_the_position_is_read(cluster, "n2")
     cluster.world.database.quick_restarts["n2"] = 1
-    await stays(cluster, lambda: "promote n2" in actions(cluster), "no promotion", 20.0)
+    await _nobody_is_promoted(cluster)
     await until_told(cluster, "the replica on n2 has restarted")
 
 
 async def start_is_unreadable_during_the_election(cluster: SimCluster) -> None:
+    """The block ends by itself when the file shows that the replica has kept running."""
     await _until_the_position_is_read(cluster, "n3")
     cluster.world.database.unreadable_starts.add("n3")
-    await stays(cluster, lambda: "promote n2" in actions(cluster), "no promotion", 20.0)
-    expect(blocked(cluster), "the group is blocked")
+    await _nobody_is_promoted(cluster)
+    expect(len(lines_since(cluster, 0, "n3 replica_position_unknown")) == 1, "one warning")
+    cluster.world.database.unreadable_starts.clear()
+    await until(cluster, lambda: "P" in roles(cluster), "a primary")
 
 
-async def start_is_unreadable_for_a_while(cluster: SimCluster) -> None:
-    """The block ends by itself when the file shows that the replica has kept running."""
+async def _agent_restarts_while_the_start_is_unreadable(cluster: SimCluster) -> None:
     await begin(cluster)
     await asyncio.sleep(3.0)
     cluster.world.database.unreadable_starts.add("n3")
     await until(cluster, lambda: lines_since(cluster, 0, "n3 replica_position_unknown"), "an event")
+    cluster.world.database.actions.clear()
     cluster.world.hosts["n1"].bmc = "dead"
     cluster.set_power("n1", False)
+    await asyncio.sleep(3.0)
+    cluster.crash_agent("n3")
     await confirm_fence(cluster, "n1")
-    await stays(cluster, lambda: "promote n2" in actions(cluster), "no promotion", 20.0)
-    expect(blocked(cluster), "the group is blocked")
+    await _nobody_is_promoted(cluster)
+
+
+async def unreadable_start_turns_out_to_be_the_same(cluster: SimCluster) -> None:
+    await _agent_restarts_while_the_start_is_unreadable(cluster)
     cluster.world.database.unreadable_starts.clear()
     await reach(cluster, "-PR", "n2")
+
+
+async def unreadable_start_turns_out_to_be_new(cluster: SimCluster) -> None:
+    await _agent_restarts_while_the_start_is_unreadable(cluster)
+    cluster.world.database.quick_restarts["n3"] = 1
+    cluster.world.database.unreadable_starts.clear()
+    await _nobody_is_promoted(cluster)
 
 
 async def replica_restarts_while_a_crashed_primary_is_still_reported(cluster: SimCluster) -> None:
@@ -480,7 +502,8 @@ STORIES = (
     (candidate_restarts_just_before_the_election, ELECTING),
     (candidate_restarts_during_the_election, ELECTING),
     (start_is_unreadable_during_the_election, ELECTING),
-    (start_is_unreadable_for_a_while, ELECTING),
+    (unreadable_start_turns_out_to_be_the_same, ELECTING),
+    (unreadable_start_turns_out_to_be_new, ELECTING),
     (replica_restarts_while_a_crashed_primary_is_still_reported, ELECTING),
     (failing_query_of_a_position_is_reported_once, ELECTING),
     (quick_restart_beside_the_primary_blocks_nothing, ELECTING),
