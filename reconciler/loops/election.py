@@ -63,7 +63,7 @@ class ElectionFacts:
         follows = is_led and instances.follows_a_primary(snapshot, group)
         is_new = role is InstanceRole.REPLICA and not self.has_followed
         is_known = self._is_adopted and stored == self._start_id and not self._has_followed
-        # Without a primary, the query only serves to report an unreadable start.
+        # An unreadable start is read again, and reported, also without a primary.
         asks = is_new and (follows or self._is_start_unreadable)
         if (is_new and is_known) or (asks and await self._has_caught_up(driver) and follows):
             self._has_followed = True
@@ -71,8 +71,9 @@ class ElectionFacts:
         changes = []
         wanted = self._start_id if self._has_followed else None
         # A restarted agent keeps the attribute until it can compare it with the replica's start.
-        is_undecided = is_new and self._is_adopted and not self._start_id
-        if stored != wanted and not is_undecided:
+        # If this review has just read the same start, the next review adopts it.
+        is_undecided = is_new and self._is_adopted and self._start_id in ("", stored)
+        if stored != wanted and (self._has_followed or not is_undecided):
             changes.append(Change(me, name, wanted, kept=False))
         if role is InstanceRole.PRIMARY:
             score = f"master-{self._resource}"
@@ -92,13 +93,14 @@ class ElectionFacts:
         self.note_start(await driver.start_id())
         changes, is_known, problem = self._changes, False, ""
         try:
-            is_known = await driver.knows_its_position()
+            if self._is_start_unreadable:
+                problem = "its PID file cannot be read"
+            else:
+                is_known = await driver.knows_its_position()
         except HostError as error:
             problem = str(error)
         if changes != self._changes:
             return False
-        if self._is_start_unreadable:
-            is_known, problem = False, problem or "its PID file cannot be read"
         # The first queries may find the database still starting.
         if problem and self._backoff_s == MAX_BACKOFF_S and not self._has_warned:
             self._has_warned, group, resource = True, self._group, self._resource

@@ -4,6 +4,8 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from reconciler.decide.records.roles import InstanceRole
+from reconciler.loops import election
 from reconciler.loops.election import ElectionFacts
 
 
@@ -17,3 +19,23 @@ async def test_a_restart_during_the_query_discards_its_answer(start_id: str, cou
 
     driver = Mock(start_id=AsyncMock(return_value="first"), knows_its_position=knows_its_position)
     assert await facts._has_caught_up(driver) is counts
+
+
+@pytest.mark.parametrize(("start_id", "counts"), [("first", True), ("second", False)])
+async def test_a_new_agent_keeps_the_attribute_until_it_has_read_the_start(
+    start_id: str, counts: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    instances = Mock(attributes_of=lambda *_: {"followed-pg": "first"})
+    instances.has_live_owner.return_value = False
+    monkeypatch.setattr(election, "instances", instances)
+    monkeypatch.setattr(election.election, "elects", lambda *_: True)
+    monkeypatch.setattr(election, "session_proven", lambda _: True)
+    monkeypatch.setattr(election, "store_change", store := AsyncMock())
+    facts = ElectionFacts(Mock(clock=Mock(now=lambda: 0.0)), "db", "pg")
+    facts.note_start("")
+    facts.role_has_changed(InstanceRole.UNKNOWN)
+    driver = AsyncMock(start_id=AsyncMock(return_value=start_id))
+    for _ in range(2):
+        await facts.review(Mock(), InstanceRole.REPLICA, driver)
+    assert facts.has_followed is counts
+    assert store.called is not counts
