@@ -230,3 +230,24 @@ def test_a_restarted_replica_counts_only_after_it_has_streamed(lab: LabUnderTest
     lab.output("n3", "ip", "route", "del", "blackhole", ADDRESS)
     eventually(has_followed, "n3 follows again", WAIT_S)
     (lab.directory / "shared/enough").touch()
+
+
+def test_an_unreadable_start_blocks_the_failover_until_it_is_read(lab: LabUnderTest) -> None:
+    """PostgreSQL and PAF need only the first line of the file, so the replica keeps running."""
+    start_example(lab)
+    all_can_take_over()
+    pid_file = f"{DATA}/postmaster.pid"
+    as_postgres(lab, "n3", "cp", pid_file, "/run/pg/whole.pid")
+    as_postgres(lab, "n3", "sed", "-i", "7,$d", pid_file)
+    eventually(lambda: bool(events("replica_position_unknown")), "the warning", WAIT_S)
+    lab.lab("crash", "n2")
+
+    def is_blocked() -> bool:
+        return "n3 has restarted" in in_process("why", "group/pg")[1]
+
+    eventually(is_blocked, "the group is blocked", WAIT_S)
+    assert "P" not in roles(lab)
+    as_postgres(lab, "n3", "mv", "/run/pg/whole.pid", pid_file)
+    eventually(lambda: "P" in roles(lab), "a replica is promoted", WAIT_S)
+    serves_all_writes(lab)
+    (lab.directory / "shared/enough").touch()
