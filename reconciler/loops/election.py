@@ -58,7 +58,7 @@ class ElectionFacts:
         group, me, name = self._group, snapshot.me, f"followed-{self._resource}"
         if not election.elects(snapshot, group) or role is InstanceRole.UNKNOWN:
             return False
-        stored = instances.attributes_of(snapshot, me).get(name)
+        stored = instances.attributes_of(snapshot, me).get(name) or None
         is_led = instances.has_live_owner(snapshot, group)
         follows = is_led and instances.follows_a_primary(snapshot, group)
         is_new = role is InstanceRole.REPLICA and not self.has_followed

@@ -21,11 +21,19 @@ async def test_a_restart_during_the_query_discards_its_answer(start_id: str, cou
     assert await facts._has_caught_up(driver) is counts
 
 
-@pytest.mark.parametrize(("start_id", "counts"), [("first", True), ("second", False)])
+@pytest.mark.parametrize(
+    ("stored", "start_id", "counts", "is_deleted"),
+    [
+        ("first", "first", True, False),
+        ("first", "second", False, True),
+        ("first", "", False, False),
+        ("", "first", False, False),
+    ],
+)
 async def test_a_new_agent_keeps_the_attribute_until_it_has_read_the_start(
-    start_id: str, counts: bool, monkeypatch: pytest.MonkeyPatch
+    stored: str, start_id: str, counts: bool, is_deleted: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    instances = Mock(attributes_of=lambda *_: {"followed-pg": "first"})
+    instances = Mock(attributes_of=lambda *_: {"followed-pg": stored})
     instances.has_live_owner.return_value = False
     monkeypatch.setattr(election, "instances", instances)
     monkeypatch.setattr(election.election, "elects", lambda *_: True)
@@ -37,5 +45,6 @@ async def test_a_new_agent_keeps_the_attribute_until_it_has_read_the_start(
     driver = AsyncMock(start_id=AsyncMock(return_value=start_id))
     for _ in range(2):
         await facts.review(Mock(), InstanceRole.REPLICA, driver)
-    assert facts.has_followed is counts
-    assert store.called is not counts
+    facts.note_start(start_id)
+    assert (facts.has_followed, store.called) == (counts, is_deleted)
+    assert start_id or not driver.knows_its_position.called

@@ -233,7 +233,7 @@ def test_a_restarted_replica_counts_only_after_it_has_streamed(lab: LabUnderTest
 
 
 def test_an_unreadable_start_blocks_the_failover_until_it_is_read(lab: LabUnderTest) -> None:
-    """PostgreSQL and PAF need only the first line of the file, so the replica keeps running."""
+    """PostgreSQL and PAF do not need the end of `postmaster.pid`, so the replica keeps running."""
     start_example(lab)
     all_can_take_over()
     pid_file = f"{DATA}/postmaster.pid"
