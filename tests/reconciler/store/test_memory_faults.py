@@ -3,6 +3,8 @@
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextvars import ContextVar
+from itertools import count
+from unittest.mock import Mock
 
 import pytest
 
@@ -206,3 +208,10 @@ async def test_members_that_are_away_are_reported_so(state: MemoryState) -> None
         ("n2", True, True),
         ("n3", False, False),
     ]
+
+
+async def test_a_pause_of_the_process_does_not_fail_a_call(state: MemoryState) -> None:
+    clock = Mock(now=Mock(side_effect=count(step=60.0)))  # a minute between any two readings
+    store = MemoryStore(state, clock)
+    assert (await store.commit(PLAIN, timeout_s=1.0)).succeeded
+    assert (await store.get(KEY, timeout_s=1.0)).value == b"1"

@@ -171,10 +171,12 @@ class MemoryStore:
 
         Raises `Indeterminate` if an attempt may have arrived, else the last refusal.
         """
-        deadline = self._clock.now() + timeout_s
+        # One reading of the clock, so that a pause of this process cannot skip the first attempt.
+        now = self._clock.now()
+        deadline = now + timeout_s
         refusal: StoreError | None = None
         while not race.answer.done():
-            if self._clock.now() >= deadline or (race.launched and not repeat):
+            if now >= deadline or (race.launched and not repeat):
                 race.answer.cancel()
                 if refusal is not None and not race.launched:
                     raise refusal
@@ -187,6 +189,7 @@ class MemoryStore:
             left = max(0.0, deadline - self._clock.now())
             pause = min(left, self._hedge_s) if repeat and not race.held_back else left
             await race.wait(self._clock, pause)
+            now = self._clock.now()
         return race.answer.result()
 
     async def _launch(self, fate: Fate, race: Race[T], deadline: float) -> StoreError | None:
