@@ -1,6 +1,8 @@
 """`lab down` waits for an interface that the kernel is still removing."""
 
+from itertools import repeat
 from pathlib import Path
+from subprocess import TimeoutExpired
 from unittest.mock import Mock
 
 import pytest
@@ -28,8 +30,14 @@ def test_an_interface_may_outlast_a_failed_deletion(link: Path, monkeypatch) -> 
     assert not link.exists()
 
 
-def test_an_interface_that_stays_is_reported_with_the_reason(link: Path, monkeypatch) -> None:
-    monkeypatch.setattr(down.subprocess, "run", Mock(return_value=NOT_FOUND))
+@pytest.mark.parametrize(
+    ("outcome", "reason"),
+    [(NOT_FOUND, "Cannot find device"), (TimeoutExpired("ip", 15), "Command 'ip' timed out")],
+)
+def test_an_interface_that_stays_is_reported_with_the_reason(
+    link: Path, monkeypatch, outcome: object, reason: str
+) -> None:
+    monkeypatch.setattr(down.subprocess, "run", Mock(side_effect=repeat(outcome)))
     monkeypatch.setattr(down, "time", Mock(monotonic=Mock(side_effect=range(0, 100, 4))))
-    with pytest.raises(plan.LabError, match="cl0pr cannot be deleted: Cannot find device"):
+    with pytest.raises(plan.LabError, match=f"cl0pr cannot be deleted: {reason}"):
         down._delete_link(link.name)
