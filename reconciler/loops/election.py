@@ -55,35 +55,43 @@ class ElectionFacts:
 
     async def review(self, snapshot: Snapshot, role: InstanceRole, driver: Promotes) -> bool:
         """Update the facts. Return whether `snapshot` may have become outdated meanwhile."""
-        group, me, name = self._group, snapshot.me, f"followed-{self._resource}"
-        if not election.elects(snapshot, group) or role is InstanceRole.UNKNOWN:
+        if not election.elects(snapshot, self._group) or role is InstanceRole.UNKNOWN:
             return False
+        me, name = snapshot.me, f"followed-{self._resource}"
         stored = instances.attributes_of(snapshot, me).get(name) or None
-        is_led = instances.has_live_owner(snapshot, group)
-        follows = is_led and instances.follows_a_primary(snapshot, group)
         is_new = role is InstanceRole.REPLICA and not self.has_followed
-        is_known = self._is_adopted and stored == self._start_id and not self._has_followed
-        # An unreadable start is read again, and reported, also without a primary.
-        asks = is_new and (follows or self._is_start_unreadable)
-        if (is_new and is_known) or (asks and await self._has_caught_up(driver) and follows):
-            self._has_followed = True
-            self._state.wake()
+        may_have_waited = is_new and await self._review_new_replica(snapshot, stored, driver)
         changes = []
         wanted = self._start_id if self._has_followed else None
         # A restarted agent keeps the attribute until it can compare it with the replica's start.
         # If this review has just read the same start, the next review adopts it.
         is_undecided = is_new and self._is_adopted and self._start_id in ("", stored)
-        if stored != wanted and (self._has_followed or not is_undecided):
+        if stored != wanted and not is_undecided:
             changes.append(Change(me, name, wanted, kept=False))
         if role is InstanceRole.PRIMARY:
-            score = f"master-{self._resource}"
-            changes += [
-                Change(s, score, None, True) for s in election.stale_scores(snapshot, group)
-            ]
+            score, stale = f"master-{self._resource}", election.stale_scores(snapshot, self._group)
+            changes += [Change(server, score, None, kept=True) for server in stale]
         if not changes or not session_proven(snapshot):
-            return asks
+            return may_have_waited
         is_written = not await store_change(self._state, snapshot, self._resource, changes[0])
-        return is_written or asks
+        return is_written or may_have_waited
+
+    async def _review_new_replica(
+        self, snapshot: Snapshot, stored: str | None, driver: Promotes
+    ) -> bool:
+        """Learn from the attribute or from the replica whether it has followed a primary.
+
+        Return whether a query may have been made.
+        """
+        is_led = instances.has_live_owner(snapshot, self._group)
+        follows = is_led and instances.follows_a_primary(snapshot, self._group)
+        is_known = self._is_adopted and stored == self._start_id and not self._has_followed
+        # An unreadable start is read again, and reported, also without a primary.
+        asks = follows or self._is_start_unreadable
+        if is_known or (asks and await self._has_caught_up(driver) and follows):
+            self._has_followed = True
+            self._state.wake()
+        return asks
 
     async def _has_caught_up(self, driver: Promotes) -> bool:
         """Ask the replica, because the owner still reports a primary that has just crashed."""
