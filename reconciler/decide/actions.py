@@ -119,7 +119,7 @@ class StretchDeadline:
 class ResetSelf:
     """An order to reset this machine, because a group could not be stopped.
 
-    `tell_first` means that it is safe to delay the reset briefly, until its reason is written to
+    `tell_first` means that it is safe to delay the reset briefly, so that its event can reach
     the store. With `power_off`, the machine is powered off instead, if that works.
     """
 

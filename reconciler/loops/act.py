@@ -47,8 +47,8 @@ from reconciler.ports.store import (
 ObeyMachine = Callable[[ActOnMachine | ForgetMachineActions], Awaitable[None]]
 """See `loops.machine.MachineActions.obey`."""
 
-STORE_REASON_TIMEOUT_S = 1.0
-"""The timeout for storing the reason of a reset, in cases where the delay is safe."""
+ANNOUNCEMENT_S = 1.0
+"""The delay between the announcement of a reset and the reset, where a delay is safe."""
 
 POLL_INTERVAL_S = 1.0
 QUIET_S = 5.0
@@ -61,10 +61,6 @@ GROUPS_AT_ONCE = 50
 SLICE_S = 0.005
 BETWEEN_SLICES_S = 0.001
 MAX_REST_S = 0.05
-
-
-async def _at_once(limit_s: float) -> None:
-    del limit_s
 
 
 class Quiet:
@@ -103,7 +99,6 @@ class LocalLoop:
         self._owners = OwnerIndex()
         self._refused_at = float("-inf")
         self.prepare: Callable[[Mapping[str, str]], None] = lambda _: None
-        self.until_stored: Callable[[float], Awaitable[None]] = _at_once
 
     async def run(self) -> None:
         while True:
@@ -184,14 +179,11 @@ class LocalLoop:
         )
 
     async def _after_reporting(self, effect: ResetSelf) -> ResetSelf | None:
-        """Wait until the reason is stored, and return the order that still holds then, if any.
+        """Give the event time to reach the store, and return the order that still holds, if any.
 
-        The stop is retried during the wait, and can succeed.
+        The server might never boot to report it. The stop is retried meanwhile, and can succeed.
         """
-        await self.until_stored(STORE_REASON_TIMEOUT_S)
-        if effect.power_off:
-            # Time for the event to reach the store: no next boot may come to report it.
-            await self._state.clock.sleep(STORE_REASON_TIMEOUT_S)
+        await self._state.clock.sleep(ANNOUNCEMENT_S)
         if (snapshot := self._state.snapshot()) is None:
             return effect
         orders = [one for one in decide_locally(snapshot).effects if isinstance(one, ResetSelf)]

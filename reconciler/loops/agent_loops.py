@@ -92,7 +92,6 @@ class AgentLoops:
         self._preparation = Preparation(state, self.roles.driver)
         self._local.prepare = self._preparation.begin
         self._status = StatusLoop(state, lambda: self.runners, self.tests.results, ports.version)
-        self._local.until_stored = self._status.until_stored
         self._standby = StandbyLoop(state, ports.run_script)
         self._followers = FollowLoop(state, ports.follow)
         self._readiness = ReadinessLoop(

@@ -1,7 +1,7 @@
 """Publishes the status of this server, and of the groups, monitors and mirrors on it.
 
-Only changes are written. A status is informational, and is never used as proof that something has
-stopped.
+Only changes are written. A status is never used as proof that something has stopped, but a reset
+for a failed stop waits until the status is stored.
 """
 
 import json
@@ -163,15 +163,6 @@ class StatusLoop:
             mine = (name for server, name in state.cache.mirror_status if server == state.me)
             found += [state.keys.mirror_status(state.me, name) for name in mine]
         return found
-
-    async def until_stored(self, limit_s: float) -> None:
-        """Wait until the current status is stored, for at most `limit_s` seconds."""
-        end = self._state.clock.now() + limit_s
-        while self._state.clock.now() < end:
-            if all(self._written.get(key) == value for key, value in self._wanted().items()):
-                return
-            self._wake.set()
-            await self._state.clock.sleep(SETTLE_S)
 
     def soon(self) -> None:
         """Schedule a status write without waking the other loops; no decision depends on it."""

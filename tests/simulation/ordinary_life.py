@@ -154,6 +154,21 @@ async def store_outage_beside_a_failed_stop(cluster: SimCluster) -> None:
     await until(cluster, lambda: not is_active(cluster, "a-0"), "a stops", LONGEST_PAUSE_S)
 
 
+async def stop_fails_as_the_store_stalls(cluster: SimCluster) -> None:
+    """The store misses the first failed stop. The group still costs only one server."""
+    await all_up(cluster)
+    cluster.world.cannot_start.add("a-0")
+    cluster.world.cannot_stop.add("a-1")
+    cluster.world.store_stall_until = cluster.loop.now + 20.0
+    before = boots(cluster)
+    cluster.world.stop_resource("n1", "a-0", "itself")
+    await never(cluster, lambda: boots(cluster) != before, "a reset without the store", 19.0)
+    cluster.world.cannot_start.clear()
+    await until(cluster, lambda: ownership(cluster).resets != (), "the reset is counted")
+    await until(cluster, lambda: runs_on(cluster, ownership(cluster).owner or "n1"), "a runs")
+    expect(boots(cluster) != before, "the reset has freed the group")
+
+
 async def hangs_wherever_it_runs(cluster: SimCluster) -> None:
     """A group that ran well and cannot be stopped any more, on no server: one is reset for it."""
     await all_up(cluster)
@@ -226,6 +241,7 @@ STORIES = (
     new_script_that_cannot_be_stopped,
     plain_stop_that_fails,
     store_outage_beside_a_failed_stop,
+    stop_fails_as_the_store_stalls,
     owners_crash_in_succession,
 )
 LONG_STORIES = (hangs_wherever_it_runs, outage_that_passes, takes_its_server_with_it)

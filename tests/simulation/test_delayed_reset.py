@@ -13,12 +13,12 @@ from tests.support.simulator.scenarios import all_up, ask, runs_on
 ANNOUNCEMENTS = {"reset-server": "machine_reset", "power-off-server": "machine_powers_off"}
 
 
-async def announce(cluster: SimCluster, action: str) -> None:
-    """Let a move's stop fail on n1, whose status writes are slower than a retry of the stop."""
+async def announce(cluster: SimCluster, action: str, write_s: float = 0.0) -> None:
+    """Let a move's stop fail on n1, whose status writes take `write_s`."""
     await all_up(cluster)
     await configure(cluster, "a-1", onStopFailure={"finalAction": action})
-    keys = cluster.keys
-    cluster.world.slow_keys |= {keys.group_status("n1", "a"): 0.95, keys.server_status("n1"): 0.95}
+    statuses = cluster.keys.group_status("n1", "a"), cluster.keys.server_status("n1")
+    cluster.world.slow_keys |= dict.fromkeys(statuses, write_s)
     cluster.world.hosts["n1"].failing_stops = True
     cluster.operate(OperationKind.MOVE, "group/a", "n3")
     await until(cluster, lambda: happened(cluster, ANNOUNCEMENTS[action]) > 0, "n1 announces it")
@@ -51,7 +51,7 @@ def test_a_server_keeps_running_if_the_retried_stop_succeeds(action) -> None:
 @pytest.mark.parametrize("action", ANNOUNCEMENTS)
 def test_a_slow_store_does_not_spare_a_server_whose_stop_keeps_failing(action) -> None:
     async def story(cluster: SimCluster) -> None:
-        await announce(cluster, action)
+        await announce(cluster, action, write_s=0.95)
         host = cluster.world.hosts["n1"]
         await until(cluster, lambda: not host.powered or host.boot > 1, "n1 goes down", 3.0)
         assert happened(cluster, "machine_reset_cancelled") == 0

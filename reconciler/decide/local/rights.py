@@ -215,15 +215,26 @@ def _keeps_running(want: LocalWant, local: LocalGroup) -> bool:
 def _reset_for(snapshot: Snapshot, group: str, local: LocalGroup) -> tuple[ResetSelf, ...]:
     """Return the order to reset this machine because the group cannot be stopped.
 
-    Return an empty tuple if a reset would not help or `why_no_reset` forbids it.
+    Return an empty tuple if a reset would not help, must wait, or `why_no_reset` forbids it.
     """
-    if _is_only_rechecked(snapshot, local):
+    if _is_only_rechecked(snapshot, local) or _awaits_report(snapshot, group, local):
         return ()
     if _left_by_another_boot(snapshot, group) or why_no_reset(snapshot, group, local):
         return ()
     reason = f"group {group} cannot be stopped: {local.stuck}"
     power_off = "power-off-server" in local.stop_actions and _may_power_off(snapshot, group)
     return (ResetSelf(reason, tell_first=_is_owner(snapshot, group), power_off=power_off),)
+
+
+def _awaits_report(snapshot: Snapshot, group: str, local: LocalGroup) -> bool:
+    """Return whether the reset can safely wait until the store shows the failed stop.
+
+    The hourly limit counts resets by that report, so it would miss a reset that comes first.
+    """
+    status = snapshot.group_status.get((snapshot.me, group))
+    if status is not None and status.stuck and status.epoch == local.epoch:
+        return False
+    return _is_owner(snapshot, group) or _may_outlast_the_session(snapshot, group)
 
 
 def _may_power_off(snapshot: Snapshot, group: str) -> bool:
@@ -285,7 +296,8 @@ def why_no_reset(snapshot: Snapshot, group: str, local: LocalGroup) -> str:
 def _is_owner(snapshot: Snapshot, group: str) -> bool:
     stored = snapshot.ownerships.get(group)
     mine = stored is not None and stored.record.owner == snapshot.me
-    return mine and session_proven(snapshot) and not is_overdue(snapshot)
+    is_fenced = proven_off(snapshot, snapshot.me, snapshot.boot_id)  # others may start the group
+    return mine and session_proven(snapshot) and not is_overdue(snapshot) and not is_fenced
 
 
 def _stays(snapshot: Snapshot, group: str) -> bool:

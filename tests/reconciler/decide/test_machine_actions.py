@@ -15,7 +15,7 @@ from reconciler.decide.local.machine_actions import (
 )
 from reconciler.decide.records import OperationKind, OperationPhase, Phase, Proof, Verdict
 from reconciler.decide.records.maintenance import Pause, pause_name, pause_words
-from reconciler.decide.snapshot import LocalGroup, PastAction, Snapshot
+from reconciler.decide.snapshot import PastAction, Snapshot
 from tests.support.decide.build import WALL, Scene, boot
 
 
@@ -196,15 +196,15 @@ def test_a_coordinator_without_a_known_session_may_be_an_old_one() -> None:
 
 
 def _powers_off(snapshot: Snapshot) -> bool:
-    stuck = LocalGroup("web", 1, Phase.STOPPING, stuck="busy", stop_actions=("power-off-server",))
-    effects = decide_locally(replace(snapshot, local_groups={"web": stuck})).effects
+    effects = decide_locally(snapshot).effects
     (order,) = (effect for effect in effects if isinstance(effect, ResetSelf))
     return order.power_off
 
 
 def test_a_failed_stop_resets_instead_of_powering_off_if_others_rely_on_a_deadline() -> None:
     def leaving() -> Scene:
-        return Scene("n1").own("n1", releasing=True)
+        scene = Scene("n1").own("n1", releasing=True)
+        return scene.local("web", Phase.STOPPING, stuck="busy", stop_actions=("power-off-server",))
 
     plain = leaving().snapshot()
     assert _powers_off(plain)

@@ -241,6 +241,25 @@ def test_what_cannot_be_stopped_costs_its_server() -> None:
     assert reset.tell_first
 
 
+@pytest.mark.parametrize("outdated", [None, {"stuck": ""}, {"epoch": 4}])
+def test_a_reset_waits_for_its_report_unless_the_server_is_cut_off(outdated) -> None:
+    scene = stuck()
+    status = scene.group_status.pop(("n2", "web"))
+    if outdated:
+        scene.group_status["n2", "web"] = status.model_copy(update=outdated)
+    assert not resets(scene)
+    scene.proof_at -= 100
+    assert not resets(scene), "the store is down"
+    assert resets(cut_off(scene))
+
+
+def test_a_server_that_is_recorded_as_fenced_resets_without_a_wait_or_a_limit() -> None:
+    scene = reset_for_web_before(stuck(), ago=600).fenced("n2")
+    scene.group_status.clear()
+    (reset,) = resets(scene)
+    assert not reset.tell_first
+
+
 def test_a_plain_stop_that_fails_costs_no_server_unless_it_is_cut_off() -> None:
     scene = stuck().own("n2", epoch=5, releasing=True, wanted=Wanted.OFFLINE)
     assert not resets(scene)

@@ -160,12 +160,13 @@ async def test_a_cancelled_reset_discards_the_other_orders_of_its_decision(monke
     assert len([one for one in scene.decide().effects if isinstance(one, ResetSelf)]) == 2
     monkeypatch.setattr(state, "snapshot", scene.snapshot)
 
-    async def both_stop(_limit_s: float) -> None:
+    def both_stop(order: ResetSelf) -> None:
+        LocalLoop._announce(loop, order)
         scene.local("b", Phase.OFFLINE).local("web", Phase.OFFLINE)
 
     rounds: asyncio.Queue[object] = asyncio.Queue()
     loop = LocalLoop(state, rounds.put_nowait)
-    loop.until_stored = both_stop
+    monkeypatch.setattr(loop, "_announce", both_stop)
     task = asyncio.create_task(loop.run())
     async with asyncio.timeout(10):
         for _ in range(2):

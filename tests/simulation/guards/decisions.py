@@ -365,6 +365,11 @@ def no_limit_of_resets(patch: Patch) -> None:
     patch.setattr(leases, "RESETS_AN_HOUR", 1_000_000)
 
 
+def no_report_before_a_reset(patch: Patch) -> None:
+    """A reset for a failed stop waits until the store can count it."""
+    patch.setattr(leases, "_awaits_report", lambda *_: False)
+
+
 def no_limits_in_an_outage(patch: Patch) -> None:
     """A store outage resets no server for a failed stop, if only a fence can take the group."""
     patch.setattr(leases, "_may_outlast_the_session", lambda *_: False)

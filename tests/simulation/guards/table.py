@@ -117,6 +117,7 @@ GUARDS: tuple[Guard, ...] = (
     Guard(decisions.no_rest_of_a_group, ordinary_life.new_resource_with_a_typo),
     Guard(decisions.no_next_try, ordinary_life.outage_that_passes),
     Guard(decisions.no_limit_of_resets, ordinary_life.hangs_wherever_it_runs),
+    Guard(decisions.no_report_before_a_reset, ordinary_life.stop_fails_as_the_store_stalls),
     Guard(decisions.no_limits_in_an_outage, ordinary_life.store_outage_beside_a_failed_stop),
     Guard(decisions.no_pardon_for_what_never_ran, ordinary_life.program_that_nobody_installed),
     Guard(decisions.no_withholding, ordinary_life.new_script_that_cannot_be_stopped),

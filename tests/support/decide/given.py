@@ -410,4 +410,8 @@ class Given:
 
     def local(self, group: str, phase: Phase, epoch: int = 1, **more: str) -> Self:
         self.local_groups[group] = LocalGroup(group, epoch, phase, **more)
+        if stuck := more.get("stuck"):  # an unreported failed stop resets no server
+            self.group_status[self.me, group] = GroupStatus(
+                group=group, server=self.me, epoch=epoch, phase=phase, stuck=stuck
+            )
         return self
