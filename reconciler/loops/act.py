@@ -151,10 +151,13 @@ class LocalLoop:
         other groups.
         """
         state = self._state
-        if state.clock.now() - self._refused_at < RESET_AGAIN_S:
+        since_refusal_s = state.clock.now() - self._refused_at
+        if since_refusal_s < RESET_AGAIN_S:
             return False
         self._announce(effect)
-        order = await self._after_reporting(effect) if effect.tell_first else effect
+        is_retry = since_refusal_s < 2 * RESET_AGAIN_S and not effect.power_off
+        waits = effect.tell_first and not is_retry
+        order = await self._after_reporting(effect) if waits else effect
         # A new power-off needs its own wait for the store, so it is left to the next decision.
         if order is None or (order.power_off and not effect.power_off):
             state.events.emit("machine_reset_cancelled", reason=effect.reason)

@@ -52,6 +52,7 @@ def test_a_server_keeps_running_if_the_retried_stop_succeeds(action) -> None:
 def test_a_slow_store_does_not_spare_a_server_whose_stop_keeps_failing(action) -> None:
     async def story(cluster: SimCluster) -> None:
         await announce(cluster, action, write_s=0.95)
+        cluster.world.store_stall_until = cluster.loop.now + 2.5
         host = cluster.world.hosts["n1"]
         await until(cluster, lambda: not host.powered or host.boot > 1, "n1 goes down", 3.0)
         assert happened(cluster, "machine_reset_cancelled") == 0

@@ -253,11 +253,12 @@ def test_a_reset_waits_for_its_report_unless_the_server_is_cut_off(outdated) -> 
     assert resets(cut_off(scene))
 
 
-def test_a_server_that_is_recorded_as_fenced_resets_without_a_wait_or_a_limit() -> None:
-    scene = reset_for_web_before(stuck(), ago=600).fenced("n2")
+@pytest.mark.parametrize("action", ["reset-server", "power-off-server", "block"])
+def test_a_server_that_is_recorded_as_fenced_resets_without_a_wait_or_a_limit(action) -> None:
+    scene = reset_for_web_before(stuck(stop_actions=(action,)), ago=600).fenced("n2")
     scene.group_status.clear()
     (reset,) = resets(scene)
-    assert not reset.tell_first
+    assert (reset.tell_first, reset.power_off) == (False, False)
 
 
 def test_a_plain_stop_that_fails_costs_no_server_unless_it_is_cut_off() -> None:

@@ -2,6 +2,7 @@
 
 import asyncio
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -128,6 +129,16 @@ async def test_another_order_replaces_a_waiting_reset(action, told, event, monke
 
 
 WAITING = ResetSelf("group b cannot be stopped: it hangs", tell_first=True)
+
+
+@pytest.mark.parametrize(("refused_s_ago", "waits"), [(6.0, False), (600.0, True)])
+async def test_the_retry_of_a_refused_reset_does_not_wait_again(refused_s_ago, waits) -> None:
+    state = Mock(clock=Mock(now=lambda: 0.0, sleep=AsyncMock()), machine=Recording("n1"))
+    state.snapshot.return_value = None
+    loop = LocalLoop(state, lambda _: None)
+    loop._refused_at = -refused_s_ago
+    await loop._reset(WAITING)
+    assert (state.clock.sleep.called, state.machine.told) == (waits, [("reset", WAITING.reason)])
 
 
 async def test_a_waiting_reset_goes_ahead_without_a_snapshot(monkeypatch) -> None:
