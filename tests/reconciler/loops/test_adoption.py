@@ -14,7 +14,6 @@ from reconciler.binding import LeftoverDriver
 from reconciler.decide.actions import LocalWant, Want
 from reconciler.decide.local.rights import plan_local
 from reconciler.decide.records import Cause, Phase
-from reconciler.decide.snapshot import LocalGroup
 from reconciler.loops.agent_loops import AgentLoops, AgentPorts
 from reconciler.loops.group_runner import GroupRunner
 from reconciler.loops.group_slots import GroupSlots
@@ -187,9 +186,8 @@ async def test_a_running_resource_without_its_type_is_left_alone(asked: Want) ->
 def test_a_release_that_waits_for_a_type_resets_only_where_the_group_must_stop(
     has_session: bool, policy: str, resets: bool
 ) -> None:
-    snapshot = Scene().own("n1", releasing=True, on_store_loss=policy).snapshot()
-    local = LocalGroup("web", 1, Phase.ONLINE, stuck="no type", lacks_type=True)
-    snapshot = replace(snapshot, local_groups={"web": local})
+    scene = Scene().own("n1", releasing=True, on_store_loss=policy)
+    snapshot = scene.local("web", Phase.ONLINE, stuck="no type", lacks_type=True).snapshot()
     if not has_session:
         snapshot = replace(snapshot, own_session=None, proof_at=snapshot.now - 60)
     assert bool(plan_local(snapshot, KEYS).effects) is resets
