@@ -155,7 +155,7 @@ async def store_outage_beside_a_failed_stop(cluster: SimCluster) -> None:
 
 
 async def stop_fails_as_the_store_stalls(cluster: SimCluster) -> None:
-    """The store misses the first failed stop. The group still costs only one server."""
+    """The reset for a failed stop waits for the store, and then counts towards the limit."""
     await all_up(cluster)
     cluster.world.cannot_start.add("a-0")
     cluster.world.cannot_stop.add("a-1")
