@@ -155,6 +155,7 @@ class LocalLoop:
         if since_refusal_s < RESET_AGAIN_S:
             return False
         self._announce(effect)
+        # A server that is off cannot report later, so each power-off waits for the store.
         is_retry = since_refusal_s < 2 * RESET_AGAIN_S and not effect.power_off
         waits = effect.tell_first and not is_retry
         order = await self._after_reporting(effect) if waits else effect

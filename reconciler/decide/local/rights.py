@@ -189,14 +189,20 @@ def plan_local(snapshot: Snapshot, keys: Keys) -> LocalPlan:
     effects.extend(stretched)
     if snapshot.peers.condemned:
         effects.append(ResetSelf("this server was fenced by a poison pill"))
-    running = any(
-        g.phase is not Phase.OFFLINE and not (g.stuck and g.unused)
-        for g in snapshot.local_groups.values()
-    )
-    if proven_off(snapshot, snapshot.me, snapshot.boot_id) and not running:
+    running = any(_is_stop_awaited(local) for local in snapshot.local_groups.values())
+    is_ordered = any(isinstance(effect, ResetSelf) for effect in effects)
+    if proven_off(snapshot, snapshot.me, snapshot.boot_id) and not (running or is_ordered):
         # Only a new boot can come back: the others rightly believe that this one is over.
         effects.append(ResetSelf("this server has been fenced"))
     return LocalPlan(wants, tuple(releases), tuple(effects))
+
+
+def _is_stop_awaited(local: LocalGroup) -> bool:
+    """Return whether a fenced server waits for this group's stop before it resets itself.
+
+    `_reset_for` skips some failed stops, such as an instance's, which could last forever.
+    """
+    return local.phase is not Phase.OFFLINE and not local.stuck
 
 
 def _unless_left(snapshot: Snapshot, group: str, want: LocalWant) -> LocalWant:

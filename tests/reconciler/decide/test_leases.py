@@ -156,6 +156,15 @@ def test_a_server_that_was_declared_off_stops_everything_then_resets_itself() ->
     assert ResetSelf("this server has been fenced") in scene.decide().effects
 
 
+def test_a_fenced_server_does_not_wait_for_an_instance_that_cannot_be_stopped() -> None:
+    scene = owner().local("db@n1", Phase.STOPPING, stuck="timeout")
+    assert not scene.decide().effects
+    scene.fenced("n1").local("web", Phase.STOPPING, epoch=7)
+    assert not scene.decide().effects  # the group still gets its clean stop
+    scene.local("web", Phase.OFFLINE, epoch=7)
+    assert scene.decide().effects == (ResetSelf("this server has been fenced"),)
+
+
 def test_what_cannot_be_stopped_resets_the_server() -> None:
     scene = Scene().own("n2", epoch=8)
     scene.local("web", Phase.STOPPING, epoch=7, stuck="ip: busy")

@@ -164,6 +164,19 @@ async def frozen_replica_is_reported_off(cluster: SimCluster) -> None:
     await _resume_as_fenced(cluster, "n3")
 
 
+async def replica_reported_off_cannot_be_stopped(cluster: SimCluster) -> None:
+    """The other servers rely on the fence, so only the reset can make it true."""
+    await begin(cluster)
+    host = cluster.world.hosts["n3"]
+    boot = host.boot
+    cluster.freeze("n3")
+    await _report_off(cluster, "n3", "fence_confirmed")
+    host.failing_stops = True
+    cluster.unfreeze("n3")
+    await until(cluster, lambda: host.boot > boot, "n3 resets itself")
+    expect(place(cluster) == "n1", "the primary stays")
+
+
 async def frozen_primary_without_an_address_is_reported_off(cluster: SimCluster) -> None:
     await begin(cluster)
     cluster.world.answering = False
@@ -589,6 +602,7 @@ STORIES = (
     (replicas_die, ROLES),
     (primary_is_isolated, DECEIVED),
     (frozen_replica_is_reported_off, DECEIVED),
+    (replica_reported_off_cannot_be_stopped, DECEIVED),
     (frozen_primary_without_an_address_is_reported_off, DECEIVED),
     (address_of_a_frozen_primary_contradicts_its_bmc, ROLES),
     (etcd_member_of_a_silent_replica_contradicts_its_bmc, ROLES),

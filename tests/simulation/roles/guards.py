@@ -5,8 +5,9 @@ from typing import Any
 
 import pytest
 
+from reconciler.decide.local import rights
 from reconciler.decide.ownership import instance_needs, plan
-from reconciler.decide.records import Cause
+from reconciler.decide.records import Cause, Phase
 from reconciler.decide.records.roles import InstanceRole
 from reconciler.decide.roles import instances, unchecked
 from reconciler.decide.roles.derived import RoleSpec
@@ -267,6 +268,11 @@ def no_look_at_the_pause_before_a_mark(patch: Patch) -> None:
     patch.setattr(unchecked, "replace", lambda write, **_: write)
 
 
+def no_reset_past_a_stuck_instance(patch: Patch) -> None:
+    """A server that is recorded as fenced resets itself even if an instance cannot be stopped."""
+    patch.setattr(rights, "_is_stop_awaited", lambda local: local.phase is not Phase.OFFLINE)
+
+
 def no_doubt_of_a_fenced_server(patch: Patch) -> None:
     """That holds for a fenced server, too, because it may have been booted without its agent."""
     to_mark = unchecked._to_mark
@@ -332,6 +338,11 @@ GUARDS = (
         no_look_at_the_pause_before_a_mark,
         by_hand.lagging_agent_marks_nobody_after_a_pause,
         by_hand.WATCHED,
+    ),
+    (
+        no_reset_past_a_stuck_instance,
+        failures.replica_reported_off_cannot_be_stopped,
+        failures.DECEIVED,
     ),
     (no_doubt_of_a_fenced_server, by_hand.fenced_server_is_promoted_without_its_agent, ROLES),
     (

@@ -25,6 +25,7 @@ QUICK = (
     failures.replicas_are_told_of_a_lost_primary,
     failures.primary_is_isolated,
     failures.frozen_replica_is_reported_off,
+    failures.replica_reported_off_cannot_be_stopped,
     failures.frozen_primary_without_an_address_is_reported_off,
     failures.address_of_a_frozen_primary_contradicts_its_bmc,
     failures.etcd_member_of_a_silent_replica_contradicts_its_bmc,
