@@ -65,6 +65,7 @@ from specs.instances import is_instance, plain_name
 
 RESETS_AN_HOUR = 1
 """The maximum number of server resets per hour for one group that cannot be stopped."""
+_FENCED = "this server has been fenced"
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,7 +146,7 @@ def may_activate(snapshot: Snapshot, group: str, epoch: int) -> str | None:
     if named_in_slot(snapshot, snapshot.me):
         return "this server is being fenced"
     if proven_off(snapshot, snapshot.me, snapshot.boot_id):
-        return "this server has been fenced"
+        return _FENCED
     stored = snapshot.ownerships.get(group)
     if stored is None or stored.record.owner != snapshot.me:
         return "this server does not own the group"
@@ -169,10 +170,13 @@ def plan_local(snapshot: Snapshot, keys: Keys) -> LocalPlan:
     wants: dict[str, LocalWant] = {}
     releases: list[Write] = []
     effects: list[Effect] = []
+    is_fenced = proven_off(snapshot, snapshot.me, snapshot.boot_id)
     for group in sorted(own_groups(snapshot) | set(snapshot.local_groups)):
         local = snapshot.local_groups.get(group)
         if unreadable(snapshot, keys.group(group), keys.release(group)) is not None:
-            continue  # running groups continue as last decided; nothing is started or given up
+            if is_fenced and local is not None:
+                wants[group] = LocalWant(Want.STOP, local.epoch, Cause(_FENCED))
+            continue  # otherwise it continues as last decided; nothing is started or given up
         want = _want(snapshot, group, local)
         if want is None:
             continue
@@ -191,9 +195,9 @@ def plan_local(snapshot: Snapshot, keys: Keys) -> LocalPlan:
         effects.append(ResetSelf("this server was fenced by a poison pill"))
     running = any(_is_stop_awaited(local) for local in snapshot.local_groups.values())
     is_ordered = any(isinstance(effect, ResetSelf) for effect in effects)
-    if proven_off(snapshot, snapshot.me, snapshot.boot_id) and not (running or is_ordered):
+    if is_fenced and not (running or is_ordered):
         # Only a new boot can come back: the others rightly believe that this one is over.
-        effects.append(ResetSelf("this server has been fenced"))
+        effects.append(ResetSelf(_FENCED))
     return LocalPlan(wants, tuple(releases), tuple(effects))
 
 
@@ -434,7 +438,7 @@ def _do_owned(
     if record.boot_id != snapshot.boot_id:
         return LocalWant(Want.RELEASE, epoch, RESTARTED)
     if proven_off(snapshot, snapshot.me, snapshot.boot_id):
-        return LocalWant(Want.STOP, epoch, Cause("this server has been fenced"))
+        return LocalWant(Want.STOP, epoch, Cause(_FENCED))
     paused = bool(pause_of_group(snapshot, group) or armed_claim(snapshot, group))
     dropped = snapshot.dropped_epochs.get(group, 0) >= epoch
     # After a failed adoption, the coordinator tells the owner to let go. A stop would be an outage.

@@ -165,6 +165,26 @@ def test_a_fenced_server_does_not_wait_for_an_instance_that_cannot_be_stopped() 
     assert scene.decide().effects == (ResetSelf("this server has been fenced"),)
 
 
+@pytest.mark.parametrize("record", [{"boot_id": boot("n1", 0)}, {"left_on": "n1"}])
+def test_a_fenced_server_resets_for_a_failed_stop_that_otherwise_costs_no_reset(record) -> None:
+    scene = Scene().own("n1", epoch=7, releasing=True, **record)
+    scene.local("web", Phase.STOPPING, epoch=7, stuck="timeout")
+    assert not scene.decide().effects
+    assert scene.fenced("n1").decide().effects == (ResetSelf("this server has been fenced"),)
+
+
+@pytest.mark.parametrize("key", [KEYS.group("web"), KEYS.release("web")])
+def test_a_fenced_server_stops_a_group_whose_record_it_cannot_read(key) -> None:
+    scene = owner().local("web", Phase.ONLINE, epoch=7)
+    scene.unreadable.add(key)
+    assert not scene.decide().local
+    assert want(scene.fenced("n1")) == (Want.STOP, 7, "this server has been fenced")
+    assert not scene.decide().effects
+    for phase, stuck in ((Phase.OFFLINE, ""), (Phase.STOPPING, "timeout")):
+        scene.local("web", phase, epoch=7, stuck=stuck)
+        assert scene.decide().effects == (ResetSelf("this server has been fenced"),)
+
+
 def test_what_cannot_be_stopped_resets_the_server() -> None:
     scene = Scene().own("n2", epoch=8)
     scene.local("web", Phase.STOPPING, epoch=7, stuck="ip: busy")

@@ -173,6 +173,7 @@ def test_a_restarted_agent_keeps_maintenance_mode_unless_it_is_fenced(is_fenced:
     scene = Scene("n1").group("web").own("n1", releasing=True)
     scene.put("pauses", "cluster", Pause(target="cluster", for_s=600, until_wall=WALL + 600))
     scene.local("web", Phase.STOPPING, stuck="it does not go")
+    scene.local("other", Phase.STOPPING)  # a fenced server would also reset after its last stop
     snapshot = (scene.fenced("n1") if is_fenced else scene).snapshot()
     effects = decide_locally(replace(snapshot, own_session=None)).effects
     assert any(isinstance(effect, ResetSelf) for effect in effects) is is_fenced

@@ -257,6 +257,7 @@ def test_a_reset_waits_for_its_report_unless_the_server_is_cut_off(outdated) -> 
 def test_a_server_that_is_recorded_as_fenced_resets_without_a_wait_or_a_limit(action) -> None:
     scene = reset_for_web_before(stuck(stop_actions=(action,)), ago=600).fenced("n2")
     scene.group_status.clear()
+    scene.local("other", Phase.STOPPING)  # not even for the stop of another group
     (reset,) = resets(scene)
     assert (reset.tell_first, reset.power_off) == (False, False)
 
