@@ -40,6 +40,11 @@ def no_permit_for_a_promotion(patch: Patch) -> None:
     patch.setattr(instance.Instance, "promote", unguarded)
 
 
+def no_reset_past_a_stuck_instance(patch: Patch) -> None:
+    """A server that is recorded as fenced resets itself even if an instance cannot be stopped."""
+    patch.setattr(rights, "_is_stop_awaited", lambda local: local.phase is not Phase.OFFLINE)
+
+
 def no_confirmed_demotion(patch: Patch) -> None:
     """A group is released only when the monitor says replica, or the instance was stopped."""
     demote = instance.Instance.demote
@@ -268,11 +273,6 @@ def no_look_at_the_pause_before_a_mark(patch: Patch) -> None:
     patch.setattr(unchecked, "replace", lambda write, **_: write)
 
 
-def no_reset_past_a_stuck_instance(patch: Patch) -> None:
-    """A server that is recorded as fenced resets itself even if an instance cannot be stopped."""
-    patch.setattr(rights, "_is_stop_awaited", lambda local: local.phase is not Phase.OFFLINE)
-
-
 def no_doubt_of_a_fenced_server(patch: Patch) -> None:
     """That holds for a fenced server, too, because it may have been booted without its agent."""
     to_mark = unchecked._to_mark
@@ -296,6 +296,11 @@ def no_last_look_at_the_checks(patch: Patch) -> None:
 GUARDS = (
     (no_grant_for_a_promotion, operations.move_is_a_switchover, ROLES),
     (no_permit_for_a_promotion, failures.server_stands_still_before_its_promotion, ROLES),
+    (
+        no_reset_past_a_stuck_instance,
+        failures.replica_reported_off_cannot_be_stopped,
+        failures.DECEIVED,
+    ),
     (no_confirmed_demotion, failures.demote_hangs, ROLES),
     (no_stop_after_a_failed_promotion, failures.promote_completes_late, ROLES),
     (no_primary_on_the_kill_list, failures.primary_must_stop_without_the_store, failures.STOPPING),
@@ -338,11 +343,6 @@ GUARDS = (
         no_look_at_the_pause_before_a_mark,
         by_hand.lagging_agent_marks_nobody_after_a_pause,
         by_hand.WATCHED,
-    ),
-    (
-        no_reset_past_a_stuck_instance,
-        failures.replica_reported_off_cannot_be_stopped,
-        failures.DECEIVED,
     ),
     (no_doubt_of_a_fenced_server, by_hand.fenced_server_is_promoted_without_its_agent, ROLES),
     (
