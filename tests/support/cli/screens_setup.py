@@ -1,6 +1,8 @@
 """Setup that `test_screens.py` shares with other tests."""
 
 import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from functools import partial
 from types import SimpleNamespace
 
@@ -14,6 +16,29 @@ from tests.support.cli.fixtures import KEYS, FakeCluster, SteadyClock
 from tests.support.memory_store import MemoryStore
 
 
+@asynccontextmanager
+async def _reaping(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[None]:
+    """Wait for the diagnostics processes to exit when the block ends.
+
+    The agent kills the process when a request ends, but stops waiting if it is then cancelled
+    itself. If the event loop closes first, the `ResourceWarning` fails an arbitrary later test.
+    """
+    started, start = [], asyncio.create_subprocess_exec
+
+    async def record(*argv, **options):
+        process = await start(*argv, **options)
+        if "reconciler.diagnostics" in argv:
+            started.append(process)
+        return process
+
+    monkeypatch.setattr(asyncio, "create_subprocess_exec", record)
+    try:
+        yield
+    finally:
+        for process in started:
+            await process.wait()
+
+
 async def agent(cluster: FakeCluster, name: str) -> None:
     store, clock, wake = MemoryStore(cluster.state), SteadyClock(), asyncio.Event()
     cache = StoreCache(KEYS, store, clock, None, wake.set, lambda *_: None)
@@ -21,7 +46,10 @@ async def agent(cluster: FakeCluster, name: str) -> None:
     state.new_wake, state.specs = lambda: wake, SimpleNamespace(resources={})
     here = cluster.directory / name
     config = AgentConfig.model_construct(server=name, run_directory=here, state_directory=here)
-    await asyncio.gather(cache.follow_run(), LogsLoop(state, partial(answers, config)).run())
+    # Unlike `gather`, a task group waits for the cleanup of every task.
+    async with _reaping(cluster.monkeypatch), asyncio.TaskGroup() as tasks:
+        tasks.create_task(cache.follow_run())
+        tasks.create_task(LogsLoop(state, partial(answers, config)).run())
 
 
 @pytest.fixture
