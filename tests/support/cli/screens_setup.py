@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from contextvars import ContextVar
 from functools import partial
 from types import SimpleNamespace
 
@@ -15,20 +16,23 @@ from reconciler.loops.store_cache import StoreCache
 from tests.support.cli.fixtures import KEYS, FakeCluster, SteadyClock
 from tests.support.memory_store import MemoryStore
 
+_started: ContextVar[list[asyncio.subprocess.Process]] = ContextVar("started")
+
 
 @asynccontextmanager
 async def _reaping(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[None]:
-    """Wait for the diagnostics processes to exit when the block ends.
+    """Wait at the end of the block until the processes that its tasks started have exited.
 
-    The agent kills the process when a request ends, but stops waiting if it is then cancelled
-    itself. If the event loop closes first, the `ResourceWarning` fails an arbitrary later test.
+    The agent kills its diagnostics process when a request ends. It does not wait if the process
+    is already gone, or if it is cancelled again. If the event loop closes before it has seen the
+    exit, the `ResourceWarning` fails an arbitrary later test.
     """
     started, start = [], asyncio.create_subprocess_exec
+    _started.set(started)
 
     async def record(*argv, **options):
         process = await start(*argv, **options)
-        if "reconciler.diagnostics" in argv:
-            started.append(process)
+        _started.get([]).append(process)
         return process
 
     monkeypatch.setattr(asyncio, "create_subprocess_exec", record)
