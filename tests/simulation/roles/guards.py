@@ -268,11 +268,6 @@ def no_marks_without_a_coordinator(patch: Patch) -> None:
     patch.setattr("reconciler.decide.decide.marks_as_bystander", lambda *_: ())
 
 
-def no_look_at_the_pause_before_a_mark(patch: Patch) -> None:
-    """An agent that lags behind the store marks nobody after maintenance mode has ended."""
-    patch.setattr(unchecked, "replace", lambda write, **_: write)
-
-
 def no_doubt_of_a_fenced_server(patch: Patch) -> None:
     """That holds for a fenced server, too, because it may have been booted without its agent."""
     to_mark = unchecked._to_mark
@@ -291,6 +286,11 @@ def no_doubt_of_an_expiring_owner(patch: Patch) -> None:
 def no_last_look_at_the_checks(patch: Patch) -> None:
     """The promotion itself waits for those checks, also of servers that still have a session."""
     patch.setattr(role_drivers, "doubted", lambda *_, **__: [])
+
+
+def no_look_at_the_pause_before_a_mark(patch: Patch) -> None:
+    """An agent that lags behind the store marks nobody after maintenance mode has ended."""
+    patch.setattr(unchecked, "replace", lambda write, **_: write)
 
 
 GUARDS = (
@@ -339,11 +339,6 @@ GUARDS = (
         by_hand.pause_ends_before_its_dead_coordinator_is_replaced,
         by_hand.WATCHED,
     ),
-    (
-        no_look_at_the_pause_before_a_mark,
-        by_hand.lagging_agent_marks_nobody_after_a_pause,
-        by_hand.WATCHED,
-    ),
     (no_doubt_of_a_fenced_server, by_hand.fenced_server_is_promoted_without_its_agent, ROLES),
     (
         no_doubt_of_an_expiring_owner,
@@ -351,6 +346,11 @@ GUARDS = (
         by_hand.WATCHED,
     ),
     (no_last_look_at_the_checks, by_hand.agent_hangs_right_before_the_pause_ends, ROLES),
+    (
+        no_look_at_the_pause_before_a_mark,
+        by_hand.lagging_agent_marks_nobody_after_a_pause,
+        by_hand.WATCHED,
+    ),
     (no_wait_for_starting_replicas, failures.all_lose_power_and_the_primary_stays_off, ROLES),
     (no_adoption_of_a_primary, failures.running_primary_is_adopted, ROLES),
     (no_mark_of_a_found_primary, first_primary.found_primary_crashes_and_returns, ROLES),
