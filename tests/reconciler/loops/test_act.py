@@ -141,6 +141,16 @@ async def test_the_retry_of_a_refused_reset_does_not_wait_again(refused_s_ago, w
     assert (state.clock.sleep.called, state.machine.told) == (waits, [("reset", WAITING.reason)])
 
 
+async def test_the_retry_of_a_refused_power_off_waits_for_the_store() -> None:
+    state = Mock(clock=Mock(now=lambda: 0.0, sleep=AsyncMock()), machine=Recording("n1"))
+    state.snapshot.return_value = None
+    loop = LocalLoop(state, lambda _: None)
+    loop._refused_at = -6.0
+    await loop._reset(ResetSelf(WAITING.reason, tell_first=True, power_off=True))
+    assert state.clock.sleep.called
+    assert state.machine.told == [("power-off", WAITING.reason)]
+
+
 async def test_a_waiting_reset_goes_ahead_without_a_snapshot(monkeypatch) -> None:
     state = World().agent("n1")
     state.machine = machine = Recording("n1")
