@@ -165,12 +165,12 @@ def may_activate(snapshot: Snapshot, group: str, epoch: int) -> str | None:
 
 def plan_local(snapshot: Snapshot, keys: Keys) -> LocalPlan:
     """Return what to do with each group that this server owns or still runs."""
+    is_fenced = proven_off(snapshot, snapshot.me, snapshot.boot_id)
     if doubt(snapshot) is not None:
-        return LocalPlan(_keep_in_doubt(snapshot))
+        return _fenced_in_doubt(snapshot) if is_fenced else LocalPlan(_keep_in_doubt(snapshot))
     wants: dict[str, LocalWant] = {}
     releases: list[Write] = []
     effects: list[Effect] = []
-    is_fenced = proven_off(snapshot, snapshot.me, snapshot.boot_id)
     for group in sorted(own_groups(snapshot) | set(snapshot.local_groups)):
         local = snapshot.local_groups.get(group)
         if unreadable(snapshot, keys.group(group), keys.release(group)) is not None:
@@ -193,12 +193,33 @@ def plan_local(snapshot: Snapshot, keys: Keys) -> LocalPlan:
     effects.extend(stretched)
     if snapshot.peers.condemned:
         effects.append(ResetSelf("this server was fenced by a poison pill"))
-    running = any(_is_stop_awaited(local) for local in snapshot.local_groups.values())
-    is_ordered = any(isinstance(effect, ResetSelf) for effect in effects)
-    if is_fenced and not (running or is_ordered):
-        # Only a new boot can come back: the others rightly believe that this one is over.
-        effects.append(ResetSelf(_FENCED))
+    if is_fenced and not any(isinstance(effect, ResetSelf) for effect in effects):
+        effects.extend(_reset_once_stopped(snapshot))
     return LocalPlan(wants, tuple(releases), tuple(effects))
+
+
+def _fenced_in_doubt(snapshot: Snapshot) -> LocalPlan:
+    """Return the plan of a server that is recorded as fenced in a store that it does not trust.
+
+    A boot id is never reused, so the record cannot be outdated, unlike the ownership records.
+    """
+    wants: dict[str, LocalWant] = {}
+    resets: list[ResetSelf] = []
+    for group, local in sorted(snapshot.local_groups.items()):
+        if local.phase is not Phase.OFFLINE:
+            wants[group] = LocalWant(Want.STOP, local.epoch, Cause(_FENCED))
+        if local.stuck:
+            resets.extend(_reset_for(snapshot, group, local))
+    return LocalPlan(wants, effects=tuple(resets) or _reset_once_stopped(snapshot))
+
+
+def _reset_once_stopped(snapshot: Snapshot) -> tuple[ResetSelf, ...]:
+    """Return the order to reset a fenced server, unless it still waits for a group's stop.
+
+    Only a new boot can come back: the others rightly believe that this one is over.
+    """
+    is_waiting = any(_is_stop_awaited(local) for local in snapshot.local_groups.values())
+    return () if is_waiting else (ResetSelf(_FENCED),)
 
 
 def _is_stop_awaited(local: LocalGroup) -> bool:

@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from reconciler.decide.actions import Want
-from reconciler.decide.local.rights import may_activate
-from reconciler.decide.records import Phase, Session, StoreLife, Wanted
+from reconciler.decide.actions import LocalWant, ResetSelf, Want
+from reconciler.decide.local.rights import LocalPlan, may_activate, plan_local
+from reconciler.decide.records import Cause, FenceOutcome, Phase, Session, StoreLife, Wanted
 from reconciler.decide.servers.membership import any_boot
 from reconciler.decide.servers.store_life import (
     COUNTER_BITS,
@@ -88,6 +88,64 @@ def test_in_doubt_and_isolated_what_runs_is_stopped() -> None:
     for other in ("n2", "n3"):
         made.silence(other, since=100.0)
     assert made.decide().local["web"].want is Want.STOP
+
+
+FENCED = "this server has been fenced"
+DOUBTS = [case for case, (*_, reason) in CASES.items() if reason] + ["unreadable", "forked"]
+
+
+def doubting(case: str) -> Scene:
+    known, life, _ = CASES.get(case, CASES["the same"])
+    made = scene(**life).own("n2", epoch=8).local("web", Phase.ONLINE, epoch=7)
+    made.known_store = known
+    if case == "unreadable":
+        made.store_life = None
+        made.unreadable.add(KEYS.store_life)
+    return made
+
+
+def plan(made: Scene, case: str) -> LocalPlan:
+    snapshot = made.snapshot()
+    if case == "forked":
+        snapshot = replace(snapshot, pair_standing=replace(snapshot.pair_standing, fork="both ran"))
+    assert doubt(snapshot) is not None
+    return plan_local(snapshot, KEYS)
+
+
+@pytest.mark.parametrize("case", DOUBTS)
+def test_in_doubt_a_fenced_server_stops_everything_then_resets_itself(case: str) -> None:
+    made = doubting(case).fenced("n1")
+    assert plan(made, case) == LocalPlan({"web": LocalWant(Want.STOP, 7, Cause(FENCED))})
+    assert not plan(made.local("web", Phase.STOPPING, epoch=7), case).effects
+    made.local("web", Phase.OFFLINE, epoch=7)
+    assert plan(made, case) == LocalPlan({}, effects=(ResetSelf(FENCED),))
+
+
+@pytest.mark.parametrize("case", DOUBTS)
+def test_in_doubt_a_failed_stop_resets_a_fenced_server_at_once(case: str) -> None:
+    made = doubting(case).fenced("n1").local("db@n1", Phase.STOPPING, stuck="timeout")
+    assert not plan(made, case).effects  # the group still gets its clean stop
+    made.local("db@n1", Phase.STOPPING).local("web", Phase.STOPPING, epoch=7, stuck="busy")
+    assert plan(made, case).effects == (ResetSelf("group web cannot be stopped: busy"),)
+
+
+@pytest.mark.parametrize("case", DOUBTS)
+@pytest.mark.parametrize(
+    "record",
+    [
+        {"covers": (boot("n1", 0),)},
+        {"covers": (any_boot(1),)},
+        {"outcome": FenceOutcome.FAILED},
+    ],
+    ids=["an earlier boot", "the boots before a restore", "a failed fence"],
+)
+def test_in_doubt_no_other_fence_record_harms_a_server(case: str, record: dict[str, Any]) -> None:
+    made = doubting(case).local("db@n1", Phase.STOPPING, stuck="timeout")
+    before = plan(made, case)
+    stored = made.fenced("n1").tables["fences"]["n1"]
+    made.tables["fences"]["n1"] = replace(stored, record=stored.record.model_copy(update=record))
+    assert plan(made, case) == before
+    assert not before.effects
 
 
 def test_the_first_coordinator_says_which_store_it_is() -> None:

@@ -2,6 +2,7 @@
 BMC that lies about it makes no two owners that serve. See `stories`."""
 
 import asyncio
+from dataclasses import replace
 
 from reconciler.decide.records import OperationKind
 from tests.simulation.guards.clockwork_stories import deaf_to_all
@@ -9,6 +10,7 @@ from tests.simulation.guards.stories import HEARTBEATS, cut_between, happened, o
 from tests.support.simulator import monitors
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.play import never, until
+from tests.support.simulator.restoring import FIRST
 from tests.support.simulator.scenarios import (
     all_up,
     expect,
@@ -57,6 +59,28 @@ async def unheard_behind_a_lying_bmc(cluster: SimCluster) -> None:
     rejoin(cluster, "n1")
     cluster.world.hosts["n1"].bmc = "ok"
     await until(cluster, cluster.is_converged, "all runs")
+
+
+async def reported_off_while_it_doubts_the_store(cluster: SimCluster) -> None:
+    """n1 alone has seen a newer revision. It hangs too briefly for a freeze, and its BMC reads off.
+
+    Once it resumes it hears a majority, so only its fence record can end the group there.
+    """
+    cluster.world.state.store_id = FIRST
+    await all_up(cluster)
+    host = cluster.world.hosts["n1"]
+    boot = host.boot
+    cluster.crash_agent("n1")
+    host.disk["store"] = replace(host.disk["store"], revision=1_000_000)
+    await until(cluster, lambda: happened(cluster, "store_doubted"), "n1 doubts the store")
+    await never(cluster, lambda: "a-0" not in host.active, "a stop for the doubt", for_s=15.0)
+    cluster.world.answering, host.bmc = False, "says-off"
+    cluster.freeze("n1")
+    await until(cluster, lambda: runs_on(cluster, "n2"), "a on n2", within_s=5.0)
+    cluster.unfreeze("n1")
+    await until(cluster, lambda: host.boot > boot, "n1 resets itself", within_s=10.0)
+    await never(cluster, lambda: host.boot > boot + 1, "a reset of the new boot", for_s=30.0)
+    expect(runs_on(cluster, "n2"), "a stays on n2")
 
 
 async def all_networks_are_away_for_a_moment(cluster: SimCluster) -> None:

@@ -141,6 +141,11 @@ def no_doubt(patch: Patch) -> None:
         patch.setattr(module, "doubt", lambda _: None)
 
 
+def no_fence_record_in_doubt(patch: Patch) -> None:
+    """A server that is recorded as fenced stops and resets itself even if it doubts the store."""
+    patch.setattr(leases, "_fenced_in_doubt", lambda s: leases.LocalPlan(leases._keep_in_doubt(s)))
+
+
 def no_waiting_for_the_doubted(patch: Patch) -> None:
     """After `store restored` nothing is granted until each server is proven to run nothing of
     before."""

@@ -6,6 +6,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -59,6 +60,35 @@ def test_behind_a_bmc_that_lies_two_owners_do_not_serve_together(alone: ClusterU
     alone.break_("bmc", owner, "ok")
     alone.wait_new_boot(owner, boot)
     assert runs(alone.history())[-1].server == new.server, "it went on nowhere else"
+
+
+def make_doubt(cluster: ClusterUnderTest, server: str) -> Path:
+    """Make the server remember a revision that the store lacks, as after a restore by hand."""
+    path, began = cluster.state_directory(server) / "store.json", now_wall()
+    cluster.break_("pause", f"{server}/agent")
+    path.write_text(json.dumps(json.loads(path.read_text()) | {"revision": 1_000_000}))
+    cluster.break_("kill", f"{server}/agent")
+    cluster.wait_event("store_doubted", began, by=server)
+    return path
+
+
+def test_a_server_that_doubts_the_store_obeys_its_fence_record(alone: ClusterUnderTest) -> None:
+    alone.apply_group(group="whenAlone: run")
+    owner = alone.owner()
+    boot = alone.status(f"server/{owner}")["bootId"]
+    known = make_doubt(alone, owner)
+    alone.beats_on(owner)
+    alone.break_("bmc", owner, "says-off")
+    alone.break_("cut", owner, "--network", "all")
+    alone.wait_group(not_on=owner)
+    alone.break_("heal")
+    alone.break_("bmc", owner, "ok")
+    new = alone.owner()
+    known.unlink()  # lets the next boot join; the running agent has it in memory
+    alone.wait_new_boot(owner, boot)
+    assert alone.owner() == new
+    alone.beats_on(new)
+    alone.apply_group()
 
 
 def talking(cluster: ClusterUnderTest) -> "subprocess.Popen[str]":
