@@ -60,7 +60,11 @@ def doubt(snapshot: Snapshot) -> str | None:
         text = f"the store has generation {life.generation}"
         return f"{text}, but this server has already seen generation {known.generation}"
     if snapshot.revision < known.revision:
-        return f"the store went back from revision {known.revision} to {snapshot.revision}"
+        # Naming the current revision would change the report with each write, including its own.
+        return (
+            f"the store went back from revision {known.revision}; if it was restored by hand, "
+            "restore a backup instead: clusterctl backup restore FILE"
+        )
     return None
 
 

@@ -74,6 +74,8 @@ async def reported_off_while_it_doubts_the_store(cluster: SimCluster) -> None:
     host.disk["store"] = replace(host.disk["store"], revision=1_000_000)
     await until(cluster, lambda: happened(cluster, "store_doubted"), "n1 doubts the store")
     await never(cluster, lambda: "a-0" not in host.active, "a stop for the doubt", for_s=15.0)
+    reports = sum("store_doubted" in line for line in cluster.world.trace)
+    expect(reports == 1, f"the doubt is reported once, not {reports} times")
     cluster.world.answering, host.bmc = False, "says-off"
     cluster.freeze("n1")
     await until(cluster, lambda: runs_on(cluster, "n2"), "a on n2", within_s=5.0)
