@@ -210,7 +210,10 @@ def _fenced_in_doubt(snapshot: Snapshot) -> LocalPlan:
             wants[group] = LocalWant(Want.STOP, local.epoch, Cause(_FENCED))
         if local.stuck:
             resets.extend(_reset_for(snapshot, group, local))
-    return LocalPlan(wants, effects=tuple(resets) or _reset_once_stopped(snapshot))
+    # After a fork both servers stop, and the operator may be about to keep this one's data.
+    if not (resets or snapshot.pair_standing.fork):
+        resets.extend(_reset_once_stopped(snapshot))
+    return LocalPlan(wants, effects=tuple(resets))
 
 
 def _reset_once_stopped(snapshot: Snapshot) -> tuple[ResetSelf, ...]:

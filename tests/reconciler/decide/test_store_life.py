@@ -118,7 +118,8 @@ def test_in_doubt_a_fenced_server_stops_everything_then_resets_itself(case: str)
     assert plan(made, case) == LocalPlan({"web": LocalWant(Want.STOP, 7, Cause(FENCED))})
     assert not plan(made.local("web", Phase.STOPPING, epoch=7), case).effects
     made.local("web", Phase.OFFLINE, epoch=7)
-    assert plan(made, case) == LocalPlan({}, effects=(ResetSelf(FENCED),))
+    resets = () if case == "forked" else (ResetSelf(FENCED),)  # a forked pair waits for an operator
+    assert plan(made, case) == LocalPlan({}, effects=resets)
 
 
 @pytest.mark.parametrize("case", DOUBTS)

@@ -6,7 +6,6 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
@@ -62,33 +61,40 @@ def test_behind_a_bmc_that_lies_two_owners_do_not_serve_together(alone: ClusterU
     assert runs(alone.history())[-1].server == new.server, "it went on nowhere else"
 
 
-def make_doubt(cluster: ClusterUnderTest, server: str) -> Path:
-    """Make the server remember a revision that the store lacks, as after a restore by hand."""
+def make_doubt(cluster: ClusterUnderTest, server: str) -> None:
+    """Make the agent remember a revision that the store lacks, as after a restore by hand."""
     path, began = cluster.state_directory(server) / "store.json", now_wall()
     cluster.break_("pause", f"{server}/agent")
     path.write_text(json.dumps(json.loads(path.read_text()) | {"revision": 1_000_000}))
     cluster.break_("kill", f"{server}/agent")
     cluster.wait_event("store_doubted", began, by=server)
-    return path
+    path.unlink()  # so that the next boot can join; this agent has it in memory
 
 
-def test_a_server_that_doubts_the_store_obeys_its_fence_record(alone: ClusterUnderTest) -> None:
+@pytest.fixture
+def never_frozen(alone: ClusterUnderTest) -> Iterator[ClusterUnderTest]:
     alone.apply_group(group="whenAlone: run")
-    owner = alone.owner()
-    boot = alone.status(f"server/{owner}")["bootId"]
-    known = make_doubt(alone, owner)
-    alone.beats_on(owner)
-    alone.break_("bmc", owner, "says-off")
-    alone.break_("cut", owner, "--network", "all")
-    alone.wait_group(not_on=owner)
+    yield alone
     alone.break_("heal")
-    alone.break_("bmc", owner, "ok")
-    new = alone.owner()
-    known.unlink()  # lets the next boot join; the running agent has it in memory
-    alone.wait_new_boot(owner, boot)
-    assert alone.owner() == new
-    alone.beats_on(new)
+    alone.wait_group()
     alone.apply_group()
+
+
+def test_a_server_that_doubts_the_store_obeys_its_fence_record(never_frozen) -> None:
+    cluster, began = never_frozen, now_wall()
+    owner = cluster.owner()
+    boot = cluster.status(f"server/{owner}")["bootId"]
+    make_doubt(cluster, owner)
+    cluster.beats_on(owner)
+    cluster.break_("bmc", owner, "says-off")
+    cluster.break_("cut", owner, "--network", "all")
+    cluster.wait_group(not_on=owner)
+    new = cluster.owner()
+    cluster.break_("heal")
+    cluster.wait_event("machine_reset", began, by=owner, reason="this server has been fenced")
+    cluster.break_("bmc", owner, "ok")
+    cluster.wait_new_boot(owner, boot)
+    cluster.beats_on(new)
 
 
 def talking(cluster: ClusterUnderTest) -> "subprocess.Popen[str]":
