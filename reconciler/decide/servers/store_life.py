@@ -63,7 +63,7 @@ def doubt(snapshot: Snapshot) -> str | None:
         # Naming the current revision would change the report with each write, including its own.
         return (
             f"the store went back from revision {known.revision}; if it was restored by hand, "
-            "restore a backup instead: clusterctl backup restore FILE"
+            "stop etcd on every server, then: clusterctl backup restore FILE"
         )
     return None
 

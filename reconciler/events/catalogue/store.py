@@ -70,7 +70,8 @@ EVENTS: tuple[EventType, ...] = (
         "reason",
         "This server does not trust the store's content. Running groups continue, but nothing is "
         "started.",
-        "If the store was restored from a backup, run `clusterctl store restored`.",
+        "After `clusterctl backup restore`, run `clusterctl store restored`. In other cases, see "
+        "the reason.",
     ),
     warning(
         "store_replaced",
