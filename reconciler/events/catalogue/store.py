@@ -68,8 +68,9 @@ EVENTS: tuple[EventType, ...] = (
     error(
         "store_doubted",
         "reason",
-        "This server does not trust the store's content. Running groups continue, but nothing is "
-        "started.",
+        "This server does not trust the store's content, so it starts nothing. Running groups "
+        "continue, unless the server is isolated or fenced, another server has accepted a restored "
+        "store, or the pair has forked.",
         "After `clusterctl backup restore`, run `clusterctl store restored`. In other cases, see "
         "the reason.",
     ),
