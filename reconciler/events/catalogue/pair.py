@@ -36,7 +36,7 @@ EVENTS: tuple[EventType, ...] = (
         "pair_blocked",
         "server reason next_command",
         "This server has no working store, and cannot restore it by itself. Running groups "
-        "continue, but none starts or fails over.",
+        "with `onStoreLoss: keep` continue, but no group starts or fails over.",
         "Run `clusterctl status` on this server.",
     ),
     error(

@@ -11,7 +11,8 @@ EVENTS: tuple[EventType, ...] = (
     error(
         "session_lost",
         "reason",
-        "The agent's store session has ended. Running groups continue, but nothing new is started.",
+        "The agent's store session has ended. Running groups with `onStoreLoss: keep` continue, "
+        "but nothing new is started.",
         "Check etcd if the session is not re-created automatically.",
     ),
     warning(
@@ -69,8 +70,8 @@ EVENTS: tuple[EventType, ...] = (
         "store_doubted",
         "reason",
         "This server does not trust the store's content, so it starts nothing. Running groups "
-        "continue, unless the server is isolated or fenced, another server has accepted a restored "
-        "store, or the pair has forked.",
+        "with `onStoreLoss: keep` continue, unless the server is isolated or fenced, another "
+        "server has accepted a restored store, or the pair has forked.",
         "After `clusterctl backup restore`, run `clusterctl store restored`. In other cases, see "
         "the reason.",
     ),
