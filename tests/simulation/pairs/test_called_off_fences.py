@@ -1,14 +1,15 @@
 """A pair sends no power-off command once the peer is heard again."""
 
 import asyncio
-import sys
 from dataclasses import replace
 
-from tests.simulation.pairs.setup import PAIR, both_armed
-from tests.support.simulator.chaos import run_seed
+from tests.simulation.guards.stories import at_note
+from tests.simulation.pairs.setup import PAIR, both_armed, count
 from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.devices import SimDevice
+from tests.support.simulator.ears import HEARTBEAT_S
 from tests.support.simulator.pair.faults import cut_both_ways
-from tests.support.simulator.play import play
+from tests.support.simulator.play import play, until
 from tests.support.simulator.variants import SERIAL
 
 
@@ -30,9 +31,22 @@ def test_an_agent_sees_the_first_heartbeat_of_a_repaired_serial_line_at_once():
     assert play(1, story, 2, replace(PAIR, serial=True)).violation is None
 
 
-def test_a_heartbeat_on_the_serial_line_just_before_the_command():
-    """On Python 3.11, it arrives 3 ms before the command is due, while the networks carry none."""
-    outcome = run_seed(44132667, 2)
-    assert outcome.violation is None
-    if sys.version_info[:2] == (3, 11):
-        assert any("n1 fence_executed" in line and "have resumed" in line for line in outcome.trace)
+def test_a_heartbeat_on_the_serial_line_just_before_the_command(monkeypatch):
+    """It arrives while the BMC is asked for the power state, and the networks carry none."""
+    answer = SimDevice._answer
+
+    async def after_two_heartbeats(device: SimDevice) -> str:
+        await asyncio.sleep(2 * HEARTBEAT_S)
+        return await answer(device)
+
+    monkeypatch.setattr(SimDevice, "_answer", after_two_heartbeats)
+
+    async def story(cluster: SimCluster) -> None:
+        await both_armed(cluster)
+        cut_both_ways(cluster, (*cluster.paths(), SERIAL), 60.0)
+        at_note(cluster, "n1 fence_requested", lambda: cluster.heal("n2", "n1", SERIAL))
+        await until(cluster, lambda: count(cluster, "n1 fence_executed") > 0, "the attempt ends")
+        assert count(cluster, "heartbeats from n2 have resumed") > 0
+        assert count(cluster, "power_command") == 0
+
+    assert play(1, story, 2, replace(PAIR, serial=True)).violation is None
