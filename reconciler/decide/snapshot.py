@@ -405,6 +405,7 @@ class Snapshot:
     revision: int = 0
     run_revision: int | None = None
     reread_due: bool = False
+    has_read_status: bool = True  # if False, the tables from status/ are unknown, not empty
     sessions: Mapping[str, Stored[Session]] = field(default_factory=dict)
     absent_since: Mapping[str, float] = field(default_factory=dict)
     complete_since: float | None = None

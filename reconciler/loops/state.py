@@ -385,6 +385,7 @@ class AgentState:
             revision=self.cache.revision,
             run_revision=self.cache.run_revision,
             reread_due=self.reread_due,
+            has_read_status=self.cache.status_synced.is_set(),
             complete_since=self.cache.complete_since,
             coordinator=singles["coordinator"],
             fence_slot=singles["fence-slot"],

@@ -198,10 +198,9 @@ class StatusLoop:
             status = runner.status()
             if status.phase is Phase.OFFLINE and not self._owns(group):
                 continue
-            # Until it is read, an earlier agent's status may be the only record of what has run.
-            # Only the report of a failed stop is too urgent to wait.
-            may_replace = state.cache.status_synced.is_set() and not self._reset_is_uncounted(group)
-            if status.stuck or may_replace:
+            if not state.cache.status_synced.is_set():
+                continue  # an earlier agent's status may be the only record of what has run
+            if status.stuck or not self._reset_is_uncounted(group):
                 records[keys.group_status(state.me, group)] = self._with_earlier_boot(status)
         self._texts = {key: self._text(key, record) for key, record in records.items()}
         return {key: text for key, (_, text) in self._texts.items()}

@@ -28,7 +28,7 @@ class StoreCache:
     """A cache of the store's records, parsed and indexed by name.
 
     `on_record` is called for each changed record, then `on_change` once after each batch with
-    changes.
+    changes, and after the first listing of status/.
     """
 
     def __init__(
@@ -92,8 +92,9 @@ class StoreCache:
         """Watch the keys under status/ forever. Raises only `Denied`."""
         async for batch in self._store.watch(self._keys.status):
             self._take(batch)
-            if batch.stale_reason is None:
+            if batch.stale_reason is None and not self.status_synced.is_set():
                 self.status_synced.set()
+                self._on_change()  # decisions wait for this listing, even if it is empty
 
     def _take(self, batch: WatchBatch) -> None:
         if batch.stale_reason is not None:

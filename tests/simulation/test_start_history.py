@@ -120,3 +120,43 @@ def test_a_restarted_agent_repeats_the_history_in_its_first_status():
 
     outcome = play(1, told, variant=Variant(stop=("a",)))
     assert outcome.violation is None, "\n".join(outcome.trace[-40:])
+
+
+@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("fails_to_stop", [False, True])
+def test_the_history_outlasts_a_reboot_after_which_statuses_arrive_late(fails_to_stop, seed):
+    """Until the second grant, only the owner's status says what has run."""
+
+    async def told(cluster: SimCluster) -> None:
+        await all_up(cluster)
+        await asyncio.sleep(1.0)
+        for server in cluster.names:
+            cluster.world.slow_watches[server, cluster.keys.status] = 8.0
+            cluster.set_power(server, False)
+        if fails_to_stop:
+            cluster.world.cannot_stop.add("a-1")
+        for server in cluster.names:
+            cluster.set_power(server, True)
+        await asyncio.sleep(30.0)
+        cluster.world.cannot_stop.clear()
+        await until(cluster, lambda: ownership(cluster).epoch > 1, "a is granted again", 300.0)
+        assert sorted(ownership(cluster).proven) == ["a-0", "a-1"]
+
+    outcome = play(seed, told)
+    assert outcome.violation is None, "\n".join(outcome.trace[-40:])
+
+
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_a_restarted_agent_starts_nothing_before_it_knows_what_has_run(seed):
+    async def told(cluster: SimCluster) -> None:
+        await all_up(cluster)
+        resume = await store_outage_and_agent_restart(cluster)
+        cluster.world.slow_watches["n1", cluster.keys.status] = 8.0
+        cluster.world.cannot_start.add("a-1")
+        resume()
+        await until(cluster, lambda: happened(cluster, "resource_start_failed") > 0, "a starts")
+        assert ownership(cluster).epoch == 1
+        assert has_run(cluster.agents["n1"].state.snapshot(), "a", "a-1")
+
+    outcome = play(seed, told, variant=Variant(stop=("a",)))
+    assert outcome.violation is None, "\n".join(outcome.trace[-40:])

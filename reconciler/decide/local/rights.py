@@ -124,6 +124,8 @@ def may_activate(snapshot: Snapshot, group: str, epoch: int) -> str | None:
         return "this server's store session was not renewed within the dead-man timeout"
     if snapshot.reread_due:
         return "the store was unreachable, and its records have not been read again yet"
+    if not snapshot.has_read_status:
+        return "the servers' statuses have not been read yet"
     if snapshot.peers.paused or snapshot.proof_at <= snapshot.stood_still_at:
         return "this server stalled, so it must renew its store session first"
     if not snapshot.peers.pulse_alive:

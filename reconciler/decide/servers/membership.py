@@ -316,6 +316,8 @@ def role(snapshot: Snapshot) -> Role:
     own = snapshot.own_session
     if own is None or not session_proven(snapshot) or named_in_slot(snapshot, snapshot.me):
         return Role.NONE
+    if not snapshot.has_read_status:
+        return Role.NONE  # a grant would drop what only the last owner's status records
     holder = snapshot.coordinator
     is_holder = holder is not None and holder.record.server == snapshot.me
     if snapshot.me in snapshot.specs.witnesses and not is_holder:

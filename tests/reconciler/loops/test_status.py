@@ -141,3 +141,13 @@ def test_an_earlier_agents_status_is_read_before_it_is_replaced():
     assert key not in loop._wanted()
     state.cache.status_synced.set()
     assert key in loop._wanted()
+
+
+def test_not_even_a_failed_stop_replaces_an_unread_status():
+    server = Server()
+    state, key = server.state, KEYS.group_status("n1", "db")
+    stuck = GroupStatus(group="db", server="n1", epoch=1, phase=Phase.STOPPING, stuck="it hangs")
+    loop = StatusLoop(state, lambda: {"db": Mock(status=lambda: stuck)}, {}, "test")
+    assert key not in loop._wanted()
+    state.cache.status_synced.set()
+    assert key in loop._wanted()

@@ -97,6 +97,16 @@ async def test_a_late_answer_does_not_bring_back_what_the_watch_saw_deleted() ->
     assert "web" in held.maps["groups"], "a write that the watch has not reached yet"
 
 
+async def test_an_empty_first_listing_of_status_wakes_the_agent() -> None:
+    clock, woken = MonotonicClock(), []
+    store = MemoryStore(MemoryState(clock))
+    held = StoreCache(KEYS, store, clock, Recorder(), lambda: woken.append(1), lambda *_: None)
+    following = asyncio.create_task(held.follow_status())
+    await held.status_synced.wait()
+    following.cancel()
+    assert woken == [1]
+
+
 async def test_only_the_watch_of_run_raises_the_run_revision() -> None:
     held = mirror()
     first = await held._store.commit(Transaction((), (Put(KEY, MINE.to_bytes()),)))
