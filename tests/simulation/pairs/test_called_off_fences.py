@@ -3,6 +3,9 @@
 import asyncio
 from dataclasses import replace
 
+import pytest
+
+from reconciler.loops.pair_fence import _RightOfTheArmed
 from tests.simulation.guards.stories import at_note
 from tests.simulation.pairs.setup import PAIR, both_armed, count
 from tests.support.simulator.cluster import SimCluster
@@ -31,7 +34,8 @@ def test_an_agent_sees_the_first_heartbeat_of_a_repaired_serial_line_at_once():
     assert play(1, story, 2, replace(PAIR, serial=True)).violation is None
 
 
-def test_a_heartbeat_on_the_serial_line_just_before_the_command(monkeypatch):
+@pytest.mark.parametrize("seed", [1, 2, 3, 4, 5, 6])
+def test_a_heartbeat_on_the_serial_line_just_before_the_command(monkeypatch, seed):
     """It arrives while the BMC is asked for the power state, and the networks carry none."""
     answer = SimDevice._answer
 
@@ -40,6 +44,8 @@ def test_a_heartbeat_on_the_serial_line_just_before_the_command(monkeypatch):
         return await answer(device)
 
     monkeypatch.setattr(SimDevice, "_answer", after_two_heartbeats)
+    # The periodic check could come first, and hide a missing check before the command.
+    monkeypatch.setattr(_RightOfTheArmed, "_needless", lambda _: "")
 
     async def story(cluster: SimCluster) -> None:
         await both_armed(cluster)
@@ -49,4 +55,4 @@ def test_a_heartbeat_on_the_serial_line_just_before_the_command(monkeypatch):
         assert count(cluster, "heartbeats from n2 have resumed") > 0
         assert count(cluster, "power_command") == 0
 
-    assert play(1, story, 2, replace(PAIR, serial=True)).violation is None
+    assert play(seed, story, 2, replace(PAIR, serial=True)).violation is None
