@@ -73,12 +73,15 @@ class GroupStart:
 
         A stop deletes the local state's copy, but one during a store outage keeps the epoch.
         """
+        return self._reported_earlier(epoch) | self.came_up
+
+    def _reported_earlier(self, epoch: int) -> dict[str, str]:
         cache = self._state.cache
         if not self._has_read_earlier and cache.status_synced.is_set():
             self._earlier = cache.group_status.get((self._state.me, self._here.group))
             self._has_read_earlier = True
         earlier = self._earlier
-        return (earlier.proven if earlier and earlier.epoch == epoch else {}) | self.came_up
+        return earlier.proven if earlier and earlier.epoch == epoch else {}
 
     def note_up(self, names: Collection[str], resources: Mapping[str, Resource]) -> None:
         for name in names:
@@ -160,6 +163,9 @@ class GroupStart:
             if not failed:
                 continue
             out |= set(failed)
+            # The earlier agent's status may have been read only since this start began.
+            reported = self._reported_earlier(want.epoch).values()
+            proven |= {n for n, r in resources.items() if resource_digest(r) in reported}
             vital = [name for name in failed if self._is_vital(name, proven)]
             if vital or not self._may_go_on(out, self._rest(out, resources, proven), proven, want):
                 if own := vital or [n for n in failed if resources[n].spec.on_start_failure]:

@@ -80,7 +80,9 @@ class GroupStop:
         the stop of the others, and no other server starts it. A group is never released in this way
         if the resource has a final action.
         """
-        proven = self._start.proven(self._here.specified(), want)
+        # Until the statuses are read, a resource that seems new may have run.
+        is_known = self._state.cache.status_synced.is_set()
+        proven = is_known and self._start.proven(self._here.specified(), want)
         while left := names & set(self._here.slots):
             try:
                 await self.deactivate(sorted(left), want.epoch)

@@ -233,8 +233,6 @@ class StatusLoop:
             return False
         if state.keys.group_status(state.me, group) in self._written:
             return False  # this boot has replaced it already
-        if not state.cache.status_synced.is_set():
-            return True
         before = state.cache.group_status.get((state.me, group))
         return before is not None and bool(before.stuck) and before.epoch == owned.record.epoch
 

@@ -8,6 +8,7 @@ import pytest
 
 from reconciler.decide.records import GroupStatus, OperationKind
 from reconciler.decide.servers.first_start import has_run
+from tests.simulation.ordinary_life import add, is_active
 from tests.support.simulator import cluster_stop
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.monitors import happened
@@ -154,9 +155,31 @@ def test_a_restarted_agent_starts_nothing_before_it_knows_what_has_run(seed):
         cluster.world.slow_watches["n1", cluster.keys.status] = 8.0
         cluster.world.cannot_start.add("a-1")
         resume()
+        await never(cluster, lambda: "a-0" in cluster.world.hosts["n1"].active, "a starts", 7.0)
+        assert not cluster.agents["n1"].state.cache.status_synced.is_set()
         await until(cluster, lambda: happened(cluster, "resource_start_failed") > 0, "a starts")
         assert ownership(cluster).epoch == 1
-        assert has_run(cluster.agents["n1"].state.snapshot(), "a", "a-1")
+        await until(cluster, lambda: ownership(cluster).owner not in (None, "n1"), "a fails over")
 
     outcome = play(seed, told, variant=Variant(stop=("a",)))
+    assert outcome.violation is None, "\n".join(outcome.trace[-40:])
+
+
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_a_rebooted_owner_leaves_nothing_behind_before_it_knows_what_has_run(seed):
+    async def told(cluster: SimCluster) -> None:
+        await all_up(cluster)
+        await ask(cluster, OperationKind.MOVE, "group/a", "n3")
+        add(cluster, "a-added", "a")
+        await until(cluster, lambda: is_active(cluster, "a-added"), "the added resource runs")
+        await asyncio.sleep(1.0)
+        cluster.world.slow_watches["n3", cluster.keys.status] = 8.0
+        cluster.world.cannot_stop.add("a-added")
+        for is_on in (False, True):
+            for server in cluster.names:
+                cluster.set_power(server, is_on)
+        await never(cluster, lambda: bool(ownership(cluster).withheld), "it is left behind", 30.0)
+        assert happened(cluster, "resource_stop_failed") > 0
+
+    outcome = play(seed, told)
     assert outcome.violation is None, "\n".join(outcome.trace[-40:])

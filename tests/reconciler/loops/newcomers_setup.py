@@ -67,6 +67,7 @@ class Group:
             local_state=SimLocalState({}, {}),
             rng=random.Random(1),
         )
+        self.state.cache.status_synced.set()
         self.scene = Scene()
         for name in names:
             self.scene.resource(name)
