@@ -148,6 +148,7 @@ class GroupStart:
         Raises `PermitExpired`, or `ResourceError` if the group cannot run without one that failed.
         """
         proven = self.proven(resources, want)
+        had_read_earlier = self._has_read_earlier
         out = set(self.retries.resting())
         running = resources.keys() - set(names)
         for level in levels(resources):
@@ -164,8 +165,8 @@ class GroupStart:
                 continue
             out |= set(failed)
             # The earlier agent's status may have been read only since this start began.
-            reported = self._reported_earlier(want.epoch).values()
-            proven |= {n for n, r in resources.items() if resource_digest(r) in reported}
+            if not had_read_earlier:
+                proven |= self.proven(resources, want) & self._reported_earlier(want.epoch).keys()
             vital = [name for name in failed if self._is_vital(name, proven)]
             if vital or not self._may_go_on(out, self._rest(out, resources, proven), proven, want):
                 if own := vital or [n for n in failed if resources[n].spec.on_start_failure]:

@@ -80,15 +80,15 @@ class GroupStop:
         the stop of the others, and no other server starts it. A group is never released in this way
         if the resource has a final action.
         """
-        # Until the statuses are read, a resource that seems new may have run.
-        is_known = self._state.cache.status_synced.is_set()
-        proven = is_known and self._start.proven(self._here.specified(), want)
+        proven = self._start.proven(self._here.specified(), want)
         while left := names & set(self._here.slots):
             try:
                 await self.deactivate(sorted(left), want.epoch)
             except ResourceError:
                 if want.want is Want.STOP or not proven or not self.is_untried(want):
                     raise
+                if not (self._start.came_up or self._state.cache.status_synced.is_set()):
+                    raise  # after a reboot, only the unread status tells what has run
                 if want.want is Want.RELEASE and self._here.stop_actions():
                     raise
                 stuck = self._here.unstopped

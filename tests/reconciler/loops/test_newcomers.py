@@ -227,8 +227,11 @@ async def test_what_ran_before_is_not_harmless_when_it_cannot_be_stopped() -> No
         assert not group.state.local_groups["web"].stuck_untried
 
 
-async def test_a_mistake_that_cannot_be_stopped_either_is_taken_back_in_peace() -> None:
+@pytest.mark.parametrize("has_read_status", [True, False])
+async def test_a_mistake_that_cannot_be_stopped_either_is_taken_back_in_peace(has_read_status):
     group = Group("site")
+    if not has_read_status:
+        group.state.cache.status_synced.clear()
     async with running(group) as runner:
         await until(lambda: runner.phase is Phase.ONLINE)
         group.drivers["new"].broken = group.drivers["new"].stuck = "appctl: wrong option"
