@@ -3,12 +3,13 @@
 import asyncio
 
 from reconciler.decide.actions import LocalWant, Want
+from reconciler.decide.local.rights import STATUS_UNREAD
 from reconciler.loops.group_adoption import let_go
 from reconciler.loops.group_freeze import GroupFreeze
 from reconciler.loops.group_slots import GroupSlots
 from reconciler.loops.group_start import GroupStart
 from reconciler.loops.state import AgentState
-from reconciler.ports.driver import ResourceError
+from reconciler.ports.driver import PermitExpired, ResourceError
 
 
 class GroupStop:
@@ -78,7 +79,8 @@ class GroupStop:
 
         A failed stop may be ignored for a resource that never ran. Such a resource must not block
         the stop of the others, and no other server starts it. A group is never released in this way
-        if the resource has a final action.
+        if the resource has a final action. A group that is to run gets `PermitExpired` while it is
+        unknown whether the resource ran.
         """
         proven = self._start.proven(self._here.specified(), want)
         while left := names & set(self._here.slots):
@@ -88,7 +90,10 @@ class GroupStop:
                 if want.want is Want.STOP or not proven or not self.is_untried(want):
                     raise
                 if not (self._start.came_up or self._state.cache.status_synced.is_set()):
-                    raise  # after a reboot, only the unread status tells what has run
+                    # As after a reboot, only the unread status tells what has run.
+                    if want.want is Want.RUN:
+                        raise PermitExpired(STATUS_UNREAD) from None
+                    raise
                 if want.want is Want.RELEASE and self._here.stop_actions():
                     raise
                 stuck = self._here.unstopped

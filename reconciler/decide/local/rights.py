@@ -65,6 +65,7 @@ from specs.instances import is_instance, plain_name
 
 RESETS_AN_HOUR = 1
 """The maximum number of server resets per hour for one group that cannot be stopped."""
+STATUS_UNREAD = "the servers' statuses have not been read yet"
 _FENCED = "this server has been fenced"
 
 
@@ -125,7 +126,7 @@ def may_activate(snapshot: Snapshot, group: str, epoch: int) -> str | None:
     if snapshot.reread_due:
         return "the store was unreachable, and its records have not been read again yet"
     if not snapshot.has_read_status:
-        return "the servers' statuses have not been read yet"
+        return STATUS_UNREAD
     if snapshot.peers.paused or snapshot.proof_at <= snapshot.stood_still_at:
         return "this server stalled, so it must renew its store session first"
     if not snapshot.peers.pulse_alive:

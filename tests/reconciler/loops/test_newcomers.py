@@ -1,6 +1,7 @@
 """A resource that cannot start does not disturb running ones that do not depend on it."""
 
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
@@ -241,6 +242,21 @@ async def test_a_mistake_that_cannot_be_stopped_either_is_taken_back_in_peace(ha
         await until(lambda: not runner.status().retries and "new" not in runner.slots)
         assert runner.phase is Phase.ONLINE
         assert group.drivers["site"].stops == 0
+
+
+async def test_a_start_beside_a_failed_stop_waits_for_the_statuses_instead_of_failing() -> None:
+    group = Group("site", "new")
+    group.state.cache.status_synced.clear()
+    group.drivers["new"].stuck = "appctl: wrong option"
+    proven = frozenset({resource_digest(group.state.specs.resources["site"])})
+    events = group.state.events = Mock()
+    async with running(group, replace(FIRST, proven=proven, stopped_resources=("new",))) as runner:
+        await until(
+            lambda: any(one.args == ("activation_waits",) for one in events.emit.mock_calls)
+        )
+        assert not runner.failure
+        group.state.cache.status_synced.set()
+        await until(lambda: runner.phase is Phase.ONLINE)
 
 
 async def test_a_mistake_that_cannot_be_stopped_is_left_behind_when_the_group_leaves() -> None:
