@@ -82,17 +82,18 @@ class GroupStop:
         if the resource has a final action. A group that is to run gets `PermitExpired` while it is
         unknown whether the resource ran.
         """
-        proven = self._start.proven(self._here.specified(), want)
         while left := names & set(self._here.slots):
             try:
                 await self.deactivate(sorted(left), want.epoch)
             except ResourceError:
-                if want.want is Want.STOP or not proven or not self.is_untried(want):
+                if want.want is Want.STOP or not self.is_untried(want):
                     raise
                 if not (self._start.came_up or self._state.cache.status_synced.is_set()):
                     # As after a reboot, only the unread status tells what has run.
                     if want.want is Want.RUN:
                         raise PermitExpired(STATUS_UNREAD) from None
+                    raise
+                if not self._start.proven(self._here.specified(), want):
                     raise
                 if want.want is Want.RELEASE and self._here.stop_actions():
                     raise

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from reconciler.decide.actions import Want
-from reconciler.decide.records import Phase
+from reconciler.decide.records import GroupStatus, Phase
 from reconciler.decide.snapshot import resource_digest
 from specs.resource import Mirror
 from tests.reconciler.loops.group_runner_setup import until
@@ -244,17 +244,24 @@ async def test_a_mistake_that_cannot_be_stopped_either_is_taken_back_in_peace(ha
         assert group.drivers["site"].stops == 0
 
 
-async def test_a_start_beside_a_failed_stop_waits_for_the_statuses_instead_of_failing() -> None:
+@pytest.mark.parametrize("is_first_grant", [False, True])
+async def test_a_start_beside_a_failed_stop_waits_for_the_statuses(is_first_grant) -> None:
     group = Group("site", "new")
     group.state.cache.status_synced.clear()
     group.drivers["new"].stuck = "appctl: wrong option"
-    proven = frozenset({resource_digest(group.state.specs.resources["site"])})
+    proven = {"site": resource_digest(group.state.specs.resources["site"])}
+    recorded = frozenset(() if is_first_grant else proven.values())
     events = group.state.events = Mock()
-    async with running(group, replace(FIRST, proven=proven, stopped_resources=("new",))) as runner:
+    async with running(
+        group, replace(FIRST, proven=recorded, stopped_resources=("new",))
+    ) as runner:
         await until(
             lambda: any(one.args == ("activation_waits",) for one in events.emit.mock_calls)
         )
         assert not runner.failure
+        group.state.cache.group_status["n1", "web"] = GroupStatus(
+            group="web", server="n1", epoch=FIRST.epoch, phase=Phase.OFFLINE, proven=proven
+        )
         group.state.cache.status_synced.set()
         await until(lambda: runner.phase is Phase.ONLINE)
 
