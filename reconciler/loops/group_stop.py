@@ -82,6 +82,7 @@ class GroupStop:
         if the resource has a final action. A group that is to run gets `PermitExpired` while it is
         unknown whether the resource ran.
         """
+        proven = self._start.proven(self._here.specified(), want)  # the specs may change meanwhile
         while left := names & set(self._here.slots):
             try:
                 await self.deactivate(sorted(left), want.epoch)
@@ -93,7 +94,7 @@ class GroupStop:
                     if want.want is Want.RUN:
                         raise PermitExpired(STATUS_UNREAD) from None
                     raise
-                if not self._start.proven(self._here.specified(), want):
+                if not (proven or self._start.proven(self._here.specified(), want)):
                     raise
                 if want.want is Want.RELEASE and self._here.stop_actions():
                     raise

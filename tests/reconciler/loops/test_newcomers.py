@@ -244,6 +244,26 @@ async def test_a_mistake_that_cannot_be_stopped_either_is_taken_back_in_peace(ha
         assert group.drivers["site"].stops == 0
 
 
+async def test_a_change_of_the_rest_during_that_failing_stop_does_not_fail_the_group() -> None:
+    group = Group("site")
+    async with running(group) as runner:
+        await until(lambda: runner.phase is Phase.ONLINE)
+        new = group.drivers["new"]
+        new.broken = new.stuck = "appctl: wrong option"
+        group.apply("new")
+        await until(lambda: bool(runner.status().retries))
+        deactivate = new.deactivate
+
+        async def beside_a_change(*args, **options):
+            group.apply("site", address="10.0.0.99")
+            await deactivate(*args, **options)
+
+        new.deactivate = beside_a_change
+        group.delete("new")
+        await until(lambda: bool(runner.failure) or "new" not in runner.slots)
+        assert not runner.failure
+
+
 @pytest.mark.parametrize("is_first_grant", [False, True])
 async def test_a_start_beside_a_failed_stop_waits_for_the_statuses(is_first_grant) -> None:
     group = Group("site", "new")
