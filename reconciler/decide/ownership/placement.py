@@ -153,15 +153,29 @@ def _unavailable(snapshot: Snapshot, server: str, *, despite_drain: bool) -> str
         return where.value
     peer = snapshot.peers.peers.get(server)
     session = session_of(snapshot, server)
-    if (
-        server != snapshot.me
-        and peer is not None
-        and session is not None
-        and peer.boot_id is not None
-        and peer.boot_id != session.record.boot_id
-    ):
+    if server == snapshot.me or session is None:
+        return None
+    boot_id = session.record.boot_id
+    is_other_boot_heard = peer is not None and peer.boot_id not in (None, boot_id)
+    if is_other_boot_heard or (server, boot_id) in _ended_boots(snapshot):
         return "rebooted, and has no store session yet"
     return None
+
+
+@memoized
+def _ended_boots(snapshot: Snapshot) -> frozenset[tuple[str, str]]:
+    """Return the servers and boots whose groups a later boot has released.
+
+    Without heartbeats, nothing else shows that such a boot's session is outdated.
+    """
+    return frozenset(
+        (release.record.server, owned.record.boot_id)
+        for group, release in snapshot.releases.items()
+        if (owned := snapshot.ownerships.get(group)) is not None
+        and (owned.record.owner, owned.record.epoch)
+        == (release.record.server, release.record.epoch)
+        and owned.record.boot_id != release.record.boot_id
+    )
 
 
 @memoized
